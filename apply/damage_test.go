@@ -24,7 +24,7 @@ func TestDamagedFileEndsTheMachine(t *testing.T) {
 	}
 	m.Apply(entryOf(t, 1, 1, put("k", "v", 0)), nil)
 	m.Publish()
-	m.Backend.DeleteRows([]backend.RowID{{Revision: backend.Revision{Main: 2}}})
+	m.Backend.DeleteRows([]backend.CheckedRow{{Revision: backend.Revision{Main: 2}}})
 	if err := m.Commit(true); err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestComparesOfNumbersReadNoRow(t *testing.T) {
 	defer m.Close()
 	m.Apply(entryOf(t, 1, 1, put("k", "v", 0)), nil)
 	m.Publish()
-	m.Backend.DeleteRows([]backend.RowID{{Revision: backend.Revision{Main: 2}}})
+	m.Backend.DeleteRows([]backend.CheckedRow{{Revision: backend.Revision{Main: 2}}})
 	if err := m.Commit(true); err != nil {
 		t.Fatal(err)
 	}

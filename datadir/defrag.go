@@ -31,7 +31,7 @@ func (d Dir) Defragment(ctx context.Context) (before, after int64, err error) {
 		return 0, 0, err
 	}
 	before, _ = b.Size()
-	err = b.Defragment(ctx)
+	err = b.Defragment(ctx, backend.Sweep{})
 	after, _ = b.Size()
 	return before, after, errors.Join(err, b.Close())
 }

@@ -113,7 +113,7 @@ func (f *memberFile) answers() map[string]string {
 		note(fmt.Sprint("range at ", rev), string(rows), err)
 		err = f.History(rev, rev+4, func(e Event) bool { events = fmt.Append(events, e.Rev, e.Tombstone, string(e.Row)); return true })
 		note(fmt.Sprint("history from ", rev), string(events), err)
-		row, _, err := f.ReadPrev([]byte("k1"), rev)
+		row, _, err := f.Prev([]byte("k1"), rev)
 		note(fmt.Sprint("previous at ", rev), string(row), err)
 	}
 	hash, err := f.HashKV(f.t.Context(), 0)
@@ -281,7 +281,7 @@ func TestRemovalEndsDamage(t *testing.T) {
 	f := newMemberFile(t)
 	f.write("a 1000")
 	f.replace("a 1000", "a 9000")
-	if _, _, err := f.ReadPrev([]byte("a"), 3); !errors.Is(err, backend.ErrChanged) {
+	if _, _, err := f.Prev([]byte("a"), 3); !errors.Is(err, backend.ErrChanged) {
 		t.Fatal(err)
 	}
 	f.write("a 1")
@@ -307,11 +307,11 @@ func TestCircleOfPages(t *testing.T) {
 			}
 		}
 	})
-	_, _, read := f.ReadPrev([]byte("k5"), 12)
+	_, _, read := f.Prev([]byte("k5"), 12)
 	txn := f.Begin()
 	txn.Put([]byte("k"), nil, 0)
 	txn.End()
-	for i, err := range []error{read, f.History(1, 5, nil), f.b.Defragment(t.Context()), f.commit()} {
+	for i, err := range []error{read, f.History(1, 5, nil), f.b.Defragment(t.Context(), backend.Sweep{}), f.commit()} {
 		if err == nil || !strings.Contains(err.Error(), "page ") {
 			t.Errorf("call %d: %v", i, err)
 		}

@@ -131,7 +131,7 @@ func (s *Store) CompactStep(maxRows int) (more bool) {
 		return true
 	}
 	r.buf = r.rows.take(maxRows, r.buf)
-	s.b.DeleteChecked(r.buf)
+	s.b.DeleteRows(r.buf)
 	s.removed += int64(len(r.buf))
 	if len(r.rows) > 0 {
 		return true
@@ -156,7 +156,7 @@ func (s *Store) Removed() int64 { return s.removed }
 // walk compacts at most keys entries of the index and collects the rows to remove.
 func (s *Store) walk(r *removal, keys int) {
 	rows := r.buf[:0]
-	r.from = s.tree.CompactRows(r.from, r.rev, keys, func(id backend.CheckedRow) { rows = append(rows, id) })
+	r.from = s.tree.Compact(r.from, r.rev, keys, func(id backend.CheckedRow) { rows = append(rows, id) })
 	r.walked = r.from == nil
 	r.buf = rows
 	s.changed = true

@@ -61,7 +61,7 @@ type history struct {
 func (h *history) scan(v *backend.View) error {
 	var bad error
 	more := true
-	err := v.ScanCopies(h.next, backend.EndOf(h.to), func(r backend.CheckedRow, row []byte) bool {
+	err := v.Scan(h.next, backend.EndOf(h.to), func(r backend.CheckedRow, row []byte) bool {
 		var e Event
 		if e, bad = h.check(r, row); bad == nil {
 			bad = h.reach(r.Main)

@@ -212,7 +212,7 @@ func (r *run) read(v *backend.View, from, to Revision) error {
 // scanChanges calls add for the rows from one revision to another.
 func scanChanges(v *backend.View, from, to Revision, add func(c index.Change, row []byte)) error {
 	var bad error
-	err := v.ScanCopies(from, to, func(r backend.CheckedRow, row []byte) bool {
+	err := v.Scan(from, to, func(r backend.CheckedRow, row []byte) bool {
 		h, err := readRow(r.RowID, row)
 		if err != nil {
 			bad = badRow(r.RowID, err)

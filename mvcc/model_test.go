@@ -354,9 +354,9 @@ func (x *subject) check(t *rapid.T) {
 	if r := x.m.at(rev)[key]; r != nil {
 		wantRow = marshal(t, r.kv)
 	}
-	prev, ok := x.s.Prev([]byte(key), rev+1)
-	if ok != (wantRow != nil) || !bytes.Equal(prev, wantRow) {
-		t.Fatalf("prev %q at %d: %q %v", key, rev+1, prev, ok)
+	prev, ok, err := x.s.Prev([]byte(key), rev+1)
+	if err != nil || ok != (wantRow != nil) || !bytes.Equal(prev, wantRow) {
+		t.Fatalf("prev %q at %d: %q %v %v", key, rev+1, prev, ok, err)
 	}
 	hash, err := x.s.HashKV(context.Background(), rev)
 	if want := x.m.hash(t, rev); err != nil || hash != want {
@@ -425,7 +425,7 @@ func (x *subject) finish(t *rapid.T) {
 	for range 2 {
 		v := x.b.View()
 		var got []backend.RowID
-		if err := v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.RowID, _ []byte) bool {
+		if err := v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.CheckedRow, _ []byte) bool {
 			got = append(got, id)
 			return true
 		}); err != nil {

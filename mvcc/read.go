@@ -251,16 +251,10 @@ func badRow(id backend.RowID, err error) error {
 	return fmt.Errorf("row %d.%d: %w", id.Main, id.Sub, err)
 }
 
-// Prev is [Store.ReadPrev] without the error: ok is also false if the row cannot be read.
-func (s *Store) Prev(key []byte, rev int64) (row []byte, ok bool) {
-	row, ok, _ = s.ReadPrev(key, rev)
-	return row, ok
-}
-
-// ReadPrev returns the row that key had at the revision before rev, for the field prev_kv of events.
+// Prev returns the row that key had at the revision before rev, for the field prev_kv of events.
 // ok is false if the key did not exist then, or if that revision is compacted. The errors are
 // errs.ErrStopped and [Damage]. The caller owns the row. Any goroutine.
-func (s *Store) ReadPrev(key []byte, rev int64) (row []byte, ok bool, err error) {
+func (s *Store) Prev(key []byte, rev int64) (row []byte, ok bool, err error) {
 	st, v, err := s.pin()
 	if err != nil {
 		return nil, false, err

@@ -152,7 +152,7 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 		x.commit(r)
 		var got, want []backend.RowID
 		v := x.b.View()
-		must.OK(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.RowID, _ []byte) bool { got = append(got, id); return true }))
+		must.OK(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.CheckedRow, _ []byte) bool { got = append(got, id); return true }))
 		v.Release()
 		for _, row := range x.m.kept() {
 			want = append(want, row.id)
@@ -235,7 +235,7 @@ func TestWhenTheIndexIsSaved(t *testing.T) {
 	for x.s.CompactStep(100) {
 	}
 	due("after a compaction", 1<<20, true)
-	must.OK(t, x.b.Defragment(t.Context()))
+	must.OK(t, x.b.Defragment(t.Context(), backend.Sweep{}))
 	due("after a defragmentation", 1<<20, true)
 	due("without a change", 1, false)
 }

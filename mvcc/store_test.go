@@ -482,8 +482,8 @@ func TestClosedStoreAnswersStopped(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if _, ok := s.Prev([]byte("k"), 3); ok {
-		t.Error("prev of a closed store")
+	if _, ok, err := s.Prev([]byte("k"), 3); ok || !errors.Is(err, errs.ErrStopped) {
+		t.Errorf("prev of a closed store: %t, %v", ok, err)
 	}
 }
 

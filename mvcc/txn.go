@@ -69,7 +69,7 @@ func (t *Txn) nextRev() Revision {
 func (t *Txn) Put(key, value []byte, lease int64) {
 	rev := t.nextRev()
 	e := Event{Rev: rev, Lease: lease}
-	before, _ := t.s.tree.PutRow(key, rev, lease, func(after *index.Entry) uint32 {
+	before, _ := t.s.tree.Put(key, rev, lease, func(after *index.Entry) uint32 {
 		e.Create = after.Create()
 		e.Version = after.Version()
 		e.Row, e.Key = newRow(after.Key(), &head{
@@ -78,7 +78,7 @@ func (t *Txn) Put(key, value []byte, lease int64) {
 			version: e.Version,
 			lease:   lease,
 		}, value)
-		return t.s.b.AppendChecked(rev, false, e.Row)
+		return t.s.b.AppendRow(rev, false, e.Row)
 	})
 	e.setPrev(before)
 	t.events = append(t.events, e)
@@ -125,7 +125,7 @@ func (t *Txn) DeleteRange(key, end []byte) (n int) {
 func (t *Txn) delete(before *index.Entry) {
 	rev := t.nextRev()
 	row, keyIn := newTombstone(before.Key(), t.expiry)
-	if _, ok := t.s.tree.DeleteRow(keyIn, rev, t.s.b.AppendChecked(rev, true, row)); !ok { // the argument of Assert allocates
+	if _, ok := t.s.tree.Delete(keyIn, rev, t.s.b.AppendRow(rev, true, row)); !ok { // the argument of Assert allocates
 		verify.Assert(false, "key %q, to be deleted, is gone", before.Key())
 	}
 	e := Event{

@@ -19,7 +19,7 @@ func (s *Store) Verify(onLive func(key []byte, lease int64)) error {
 	newest := map[string]head{} // the last row of each key that exists
 	var bad error
 	recent := 0 // rows after the compacted revision
-	err = v.ScanCopies(Revision{}, backend.EndOf(st.rev), func(r backend.CheckedRow, row []byte) bool {
+	err = v.Scan(Revision{}, backend.EndOf(st.rev), func(r backend.CheckedRow, row []byte) bool {
 		id := r.RowID
 		h, err := readHead(row)
 		switch {

@@ -57,12 +57,12 @@ type roomyFile struct {
 	n *Node
 }
 
-// DefragmentWith implements space.File. It lets the last compaction finish first, whose rows it would copy otherwise.
-func (f roomyFile) DefragmentWith(ctx context.Context, hooks backend.Sweep) error {
+// Defragment implements space.File. It lets the last compaction finish first, whose rows it would copy otherwise.
+func (f roomyFile) Defragment(ctx context.Context, hooks backend.Sweep) error {
 	f.n.applier.YieldToCompaction(ctx)
 	_, inUse := f.Size()
 	f.n.makeRoom(filepath.Dir(f.Path()), inUse)
-	return f.File.DefragmentWith(ctx, hooks)
+	return f.File.Defragment(ctx, hooks)
 }
 
 // holds describes the members that lack more than the entries in the memory of this leader.

@@ -53,7 +53,9 @@ func coldDB(t *testing.T, keys int) *db {
 	d.backend.Cold()
 	before := usage().Inblock
 	for i := range keys / 30 {
-		d.store.Prev(fmt.Append(nil, "k", i), d.rev)
+		if _, _, err := d.store.Prev(fmt.Append(nil, "k", i), d.rev); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if usage().Inblock == before {
 		t.Skip("the system keeps the file in memory, or does not count what is read")

@@ -117,7 +117,7 @@ func (e *event) withPrev(store *mvcc.Store, s *Stream) *event {
 	if e.created {
 		return e
 	}
-	row, ok, err := store.ReadPrev(e.key, e.rev)
+	row, ok, err := store.Prev(e.key, e.rev)
 	if err != nil {
 		s.fail(s.hub.explain(err))
 		return nil

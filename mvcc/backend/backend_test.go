@@ -36,7 +36,7 @@ func rev(main int64) Revision { return Revision{Main: main} }
 func contents(t testing.TB, v View) (out []string) {
 	t.Helper()
 	defer v.Release()
-	err := v.Scan(Revision{}, EndOf(1<<60), func(id RowID, row []byte) bool {
+	err := scan(VIEW, Revision{}, EndOf(1<<60), func(id RowID, row []byte) bool {
 		mark := ""
 		if id.Tombstone {
 			mark = "t"
@@ -80,7 +80,7 @@ func TestRowsMoveFromTailToFile(t *testing.T) {
 	all := []string{"2.0=a", "2.1t=b", "5.0=c", "6.0=d"}
 	expect(t, contents(t, b.View()), all...)
 	expect(t, contents(t, early), "2.0=a")
-	b.DeleteRows([]RowID{{Revision{2, 1}, true}, {Revision{5, 0}, false}})
+	b.DeleteRows(checked([]RowID{{Revision{2, 1}, true}, {Revision{5, 0}, false}}))
 	expect(t, contents(t, b.View()), all...)
 	if err := b.Commit(Position{Index: 8, Term: 3}, true); err != nil {
 		t.Fatal(err)
@@ -551,7 +551,7 @@ func TestSnapshotIsOfOneCommit(t *testing.T) {
 	}
 	for main := int64(200); main < 400; main++ {
 		b.AppendRow(rev(main), false, make([]byte, 1000))
-		b.DeleteRows([]RowID{{Revision: rev(main - 198)}})
+		b.DeleteRows([]CheckedRow{{Revision: rev(main - 198)}})
 		if err := b.Commit(Position{Index: uint64(main)}, true); err != nil {
 			t.Fatal(err)
 		}
@@ -581,7 +581,7 @@ func TestPagesAreReused(t *testing.T) {
 	for main := int64(2); main < 4000; main++ {
 		b.AppendRow(rev(main), false, make([]byte, 1000))
 		if main > 102 {
-			b.DeleteRows([]RowID{{Revision: rev(main - 100)}})
+			b.DeleteRows([]CheckedRow{{Revision: rev(main - 100)}})
 		}
 		if main%50 != 0 {
 			continue

@@ -39,14 +39,9 @@ func newBatch(rows int) *batch {
 
 func (t *batch) ops() int { return len(t.rows) + len(t.changes) + len(t.removed) + int(min(t.mark, 1)) }
 
-// AppendRow appends a row. Its revision must be after those of all earlier rows. The backend keeps the
-// slice, so the caller must not change it. Like all methods of this file, it is for the writer only.
-func (b *Backend) AppendRow(rev Revision, tombstone bool, row []byte) {
-	b.AppendChecked(rev, tombstone, row)
-}
-
-// AppendChecked is like AppendRow, and returns the checksum of the row.
-func (b *Backend) AppendChecked(rev Revision, tombstone bool, row []byte) (checksum uint32) {
+// AppendRow appends a row, and returns its checksum. Its revision must be after those of all earlier rows. The backend
+// keeps the slice, so the caller must not change it. Like all methods of this file, it is for the writer only.
+func (b *Backend) AppendRow(rev Revision, tombstone bool, row []byte) (checksum uint32) {
 	if rev.Compare(b.last) <= 0 { // the arguments of Assert allocate
 		verify.Assert(false, "row %v appended after row %v", rev, b.last)
 	}
@@ -96,15 +91,10 @@ func (b *Backend) OnSeal(f func()) { b.onSeal = f }
 
 // DeleteRows removes rows with the next commit. Older views still contain them. The backend does not keep
 // the slice. Sorted revisions are fastest. The commit waits for [Backend.CheckLeaves].
-func (b *Backend) DeleteRows(rows []RowID) {
-	for _, id := range rows {
-		b.DeleteChecked([]CheckedRow{{RowID: id}})
-	}
-}
-
-// DeleteChecked is like DeleteRows, but takes the given checksums out of that of the file, unless they are 0. So the
-// file is sound again when its damaged rows are gone.
-func (b *Backend) DeleteChecked(rows []CheckedRow) {
+//
+// DeleteRows takes the given checksums out of that of the file, unless they are 0. So the file is intact again when
+// its damaged rows are gone.
+func (b *Backend) DeleteRows(rows []CheckedRow) {
 	b.active.removed = append(b.active.removed, rows...)
 	b.active.bytes += len(rows) * rowOverhead / 2
 }

@@ -77,7 +77,7 @@ func TestChangedKeyOfBranchIsDamage(t *testing.T) {
 	})
 	before := must.Get(os.ReadFile(b.Path()))(t)
 
-	b.DeleteRows([]RowID{first})
+	b.DeleteRows(checked([]RowID{first}))
 	must.OK(t, named(advance(b), b.Path()))
 	_ = b.Close() // it returns the damage again
 	if !bytes.Equal(must.Get(os.ReadFile(b.Path()))(t), before) {
@@ -101,7 +101,7 @@ func TestChangedKeyOfBranchIsDamage(t *testing.T) {
 	if _, ok := b.Get(BucketAlarm, []byte("without a value")); !ok {
 		t.Error("the alarm is lost")
 	}
-	b.DeleteRows([]RowID{first})
+	b.DeleteRows(checked([]RowID{first}))
 	must.OK(t, advance(b))
 	image := must.Get(b.Image())(t)
 	must.OK(t, image.VerifyWith(t.Context(), Sweep{}), image.Close())

@@ -50,7 +50,7 @@ func fileUses() map[string]fileUse {
 		"row":      ofView(func(_ *testing.T, v *View) error { v.Row(rev(100)); return v.backend.Damage() }),
 		"read row": ofView(func(_ *testing.T, v *View) error { _, err := v.ReadRow(rev(100), 1); return v.backend.Damaged(err) }),
 		"scan": ofView(func(_ *testing.T, v *View) error {
-			return v.Scan(rev(0), end, func(RowID, []byte) bool { return true })
+			return scan(VIEW, rev(0), end, func(RowID, []byte) bool { return true })
 		}),
 		"sweep": ofView(func(t *testing.T, v *View) error { return v.SweepRows(t.Context(), func(_, _ []byte) {}) }),
 		"visit": ofView(func(t *testing.T, v *View) error {
@@ -69,12 +69,12 @@ func fileUses() map[string]fileUse {
 		"get":        afterCut(func(_ *testing.T, b *Backend) error { b.Get(BucketMeta, []byte(MetaTerm)); return b.Damage() }),
 		"hash":       afterCut(func(t *testing.T, b *Backend) error { _, err := b.Hash(t.Context()); return err }),
 		"snapshot":   afterCut(func(_ *testing.T, b *Backend) error { return withImage(b, func(*Snapshot) error { return nil }) }),
-		"defragment": afterCut(func(t *testing.T, b *Backend) error { return b.Defragment(t.Context()) }),
+		"defragment": afterCut(func(t *testing.T, b *Backend) error { return b.Defragment(t.Context(), Sweep{}) }),
 		"commit":     afterCut(write),
 		"remove": afterCut(func(_ *testing.T, b *Backend) error {
 			rows := []CheckedRow{{RowID: RowID{Revision: rev(10)}}, {RowID: RowID{Revision: rev(200)}}}
 			b.removable(rows, 1)
-			b.DeleteChecked(rows)
+			b.DeleteRows(rows)
 			return advance(b)
 		}),
 		"save the index": afterCut(func(t *testing.T, b *Backend) error {
@@ -179,7 +179,7 @@ func TestRowsOutliveCut(t *testing.T) {
 	defer v.Release()
 	row, _ := v.Row(rev(100))
 	var scanned []byte
-	must.OK(t, v.Scan(rev(100), rev(101), func(id RowID, row []byte) bool {
+	must.OK(t, scan(VIEW, rev(100), rev(101), func(id RowID, row []byte) bool {
 		if id.Main == 100 {
 			scanned = row
 		}

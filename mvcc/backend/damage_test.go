@@ -80,7 +80,7 @@ func image(t testing.TB) []byte {
 		t.Fatal(err)
 	}
 	for main := int64(2); main < 300; main++ {
-		b.DeleteRows([]RowID{{rev(main), main%5 == 0}})
+		b.DeleteRows(checked([]RowID{{rev(main), main%5 == 0}}))
 	}
 	if err := b.Commit(Position{Index: 2, Term: 1}, true); err != nil {
 		t.Fatal(err)
@@ -120,11 +120,11 @@ func use(t testing.TB, path string, data []byte) (opened bool) {
 	}
 	defer func() { _ = b.Close() }()
 	v := b.View()
-	_ = v.Scan(Revision{}, EndOf(1<<60), func(RowID, []byte) bool { return true })
+	_ = scan(VIEW, Revision{}, EndOf(1<<60), func(RowID, []byte) bool { return true })
 	v.Release()
 	b.last = Revision{Main: 1 << 50}
 	b.AppendRow(rev(1<<50+1), false, []byte("row"))
-	b.DeleteRows([]RowID{{Revision: rev(301)}})
+	b.DeleteRows([]CheckedRow{{Revision: rev(301)}})
 	b.Put(BucketLease, []byte("x"), []byte("y"))
 	if err := b.Commit(Position{Index: 1 << 63, Term: 1}, true); err != nil && !strings.Contains(err.Error(), path) {
 		t.Fatalf("commit: %v", err)
@@ -248,7 +248,7 @@ func TestPowerCutAroundCommits(t *testing.T) {
 		for range i * 7 % 60 {
 			b.AppendRow(rev(main), main%3 == 0, make([]byte, main*37%700))
 			if main > 100 {
-				b.DeleteRows([]RowID{{rev(main - 98), (main-98)%3 == 0}})
+				b.DeleteRows(checked([]RowID{{rev(main - 98), (main-98)%3 == 0}}))
 			}
 			main++
 		}

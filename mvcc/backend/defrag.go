@@ -63,11 +63,10 @@ func (b *Backend) Replaced() <-chan struct{} { return *b.defrag.replaced.Load() 
 // Defragment replaces the file by a copy without free pages, see the package comment. Any goroutine may call
 // it. If another call is running, it waits for its end. After an error the file is as before, unless Err
 // returns an error, too.
-func (b *Backend) Defragment(ctx context.Context) error { return b.DefragmentWith(ctx, Sweep{}) }
-
-// DefragmentWith is like Defragment, but calls hooks.Pace and hooks.Progress between its steps. The progress is the
-// size of the copy, and that of the live data.
-func (b *Backend) DefragmentWith(ctx context.Context, hooks Sweep) error {
+//
+// It calls hooks.Pace and hooks.Progress between its steps. The progress is the size of the copy, and that of the
+// live data.
+func (b *Backend) Defragment(ctx context.Context, hooks Sweep) error {
 	err := b.defrag.run(ctx, hooks)
 	if isDamage(err) {
 		return b.damage.confirm(ctx, err)

@@ -28,7 +28,7 @@ func scatter(t testing.TB, b *Backend, total, size int) (last int64) {
 	var removed []RowID
 	commit := func() {
 		slices.SortFunc(removed, func(a, b RowID) int { return a.Compare(b.Revision) }) // as a compaction does
-		b.DeleteRows(removed)
+		b.DeleteRows(checked(removed))
 		removed, pending = nil, 0
 		must.OK(t, b.Commit(Position{Index: uint64(last)}, true))
 	}
@@ -99,7 +99,7 @@ func defragmentCold(t *testing.B, path string, last int64, size int) map[string]
 	runtime.GC()
 	done := make(chan error)
 	begin = time.Now()
-	go func() { done <- b.Defragment(t.Context()) }()
+	go func() { done <- b.Defragment(t.Context(), Sweep{}) }()
 	var took, longest time.Duration
 	var heap uint64
 	for closed := (<-chan struct{})(nil); ; {

@@ -72,7 +72,7 @@ func (c *churn) step(value int) {
 			}
 			return false
 		})
-		c.b.DeleteRows(removed)
+		c.b.DeleteRows(checked(removed))
 	}
 	key := fmt.Appendf(nil, "%02d", c.rng.IntN(50))
 	if c.rng.IntN(3) == 0 {
@@ -106,7 +106,7 @@ func TestDefragment(t *testing.T) {
 		t.Fatal(err)
 	}
 	total, _ := b.Size()
-	if err := b.Defragment(t.Context()); err != nil {
+	if err := b.Defragment(t.Context(), Sweep{}); err != nil {
 		t.Fatal(err)
 	}
 	after, used := b.Size()
@@ -121,7 +121,7 @@ func TestDefragment(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if err := b.Defragment(ctx); !errors.Is(err, context.DeadlineExceeded) {
+	if err := b.Defragment(ctx, Sweep{}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a defragmentation while the file before the last one is read: %v", err)
 	}
 	if n, err := reader.WriteTo(&strings.Builder{}); err != nil || n != reader.Size() {
@@ -133,7 +133,7 @@ func TestDefragment(t *testing.T) {
 	c.step(10)
 	c.commit(t, true)
 	want = dump(t, b)
-	if err := errors.Join(b.Defragment(t.Context()), b.Close()); err != nil {
+	if err := errors.Join(b.Defragment(t.Context(), Sweep{}), b.Close()); err != nil {
 		t.Fatal(err)
 	}
 	b = open(t, path, Options{NoSync: true})
@@ -210,7 +210,7 @@ func TestDefragmentUnderLoad(t *testing.T) {
 	var writes atomic.Int32
 	go func() {
 		for i := 0; i < 5 || writes.Load() < 20; i++ {
-			if err := b.Defragment(t.Context()); err != nil {
+			if err := b.Defragment(t.Context(), Sweep{}); err != nil {
 				done <- err
 				return
 			}
@@ -263,14 +263,14 @@ func TestDefragmentFails(t *testing.T) {
 		}
 		return 1 << 40
 	}
-	if err := b.Defragment(t.Context()); err == nil || !strings.Contains(err.Error(), "make room") {
+	if err := b.Defragment(t.Context(), Sweep{}); err == nil || !strings.Contains(err.Error(), "make room") {
 		t.Errorf("with a full disk: %v", err)
 	}
 	unchanged()
 	asked = -1000
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := b.Defragment(ctx); !errors.Is(err, context.Canceled) {
+	if err := b.Defragment(ctx, Sweep{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("after the caller gave up: %v", err)
 	}
 	unchanged()
@@ -280,7 +280,7 @@ func TestDefragmentFails(t *testing.T) {
 		<-b.defrag.halt
 		return 1 << 40
 	}
-	go func() { done <- b.Defragment(t.Context()) }()
+	go func() { done <- b.Defragment(t.Context(), Sweep{}) }()
 	<-started
 	space = func() int64 { return 1 << 40 }
 	b.StopDefragment()
@@ -288,7 +288,7 @@ func TestDefragmentFails(t *testing.T) {
 		t.Errorf("after StopDefragment: %v", err)
 	}
 	unchanged()
-	if err := b.Defragment(t.Context()); !errors.Is(err, ErrDefragStopped) {
+	if err := b.Defragment(t.Context(), Sweep{}); !errors.Is(err, ErrDefragStopped) {
 		t.Errorf("a new one after StopDefragment: %v", err)
 	}
 	c.step(10)
@@ -315,7 +315,7 @@ func TestDefragmentBesideCompactionOnFullDisk(t *testing.T) {
 		must.OK(t, err)
 		half := len(doomed) / 2
 		for _, compaction := range [][]RowID{doomed[half:], doomed[:half]} {
-			b.DeleteRows(compaction)
+			b.DeleteRows(checked(compaction))
 			must.OK(t, advance(b))
 		}
 		_, used := b.Size()
@@ -351,7 +351,7 @@ func TestCommitAfterDefragmentOnFullDisk(t *testing.T) {
 		},
 	})
 	reader := b.View()
-	must.OK(t, b.Defragment(t.Context()))
+	must.OK(t, b.Defragment(t.Context(), Sweep{}))
 	full.Store(true)
 	b.AppendRow(rev(1), false, make([]byte, 1000))
 	must.OK(t, b.Commit(Position{Index: 1}, true)) // it fits, so it does not wait
@@ -371,7 +371,7 @@ func TestWaitForReplacedFileIsBounded(t *testing.T) {
 		})
 		reader := b.View()
 		defer reader.Release()
-		must.OK(t, b.Defragment(t.Context()))
+		must.OK(t, b.Defragment(t.Context(), Sweep{}))
 		free.Store(2 << 20)
 		b.AppendRow(rev(1), false, make([]byte, 3<<20))
 		begin := time.Now()
@@ -416,7 +416,7 @@ func TestDefragmentKeepsLock(t *testing.T) {
 			}
 			return
 		default:
-			if err := b.Defragment(t.Context()); err != nil {
+			if err := b.Defragment(t.Context(), Sweep{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -439,11 +439,11 @@ func TestDefragmentInSteps(t *testing.T) {
 		both[i].commit(t, true)
 	}
 	b, stop := both[0].b, errors.New("stop")
-	if err := b.DefragmentWith(t.Context(), Sweep{Pace: func(int) error { return stop }}); !errors.Is(err, stop) {
+	if err := b.Defragment(t.Context(), Sweep{Pace: func(int) error { return stop }}); !errors.Is(err, stop) {
 		t.Errorf("after an error of the hook: %v", err)
 	}
 	steps, reached := 0, int64(0)
-	must.OK(t, b.DefragmentWith(t.Context(), Sweep{
+	must.OK(t, b.Defragment(t.Context(), Sweep{
 		Progress: func(done, _ int64) { reached = done },
 		Pace: func(int) error {
 			for _, c := range both {
@@ -487,11 +487,11 @@ func TestRemovalsWaitForTheCopy(t *testing.T) {
 	}
 	must.OK(t, advance(b))
 	removed := int64(0)
-	must.OK(t, b.DefragmentWith(t.Context(), Sweep{Pace: func(int) error {
+	must.OK(t, b.Defragment(t.Context(), Sweep{Pace: func(int) error {
 		if r := b.Removals(); r.CopyBehind || r.Copied < (removed+1)*copyStep/2 {
 			t.Errorf("after step %d: %+v", removed, r)
 		}
-		b.DeleteRows([]RowID{{Revision: rev(3*removed + 2)}})
+		b.DeleteRows([]CheckedRow{{Revision: rev(3*removed + 2)}})
 		removed++
 		if must.OK(t, advance(b)); !b.Removals().CopyBehind {
 			t.Error("the copy is not behind, although it has a removal to repeat")

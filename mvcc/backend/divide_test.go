@@ -51,7 +51,7 @@ func TestRemovalOnFullDisk(t *testing.T) {
 		before, _ := b.Size()
 		reader := b.View() // as for the checksum after a compaction
 		time.AfterFunc(100*time.Millisecond, reader.Release)
-		b.DeleteRows(doomed)
+		b.DeleteRows(checked(doomed))
 		b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte("end"))
 		if err := b.Commit(Position{Index: 2}, true); err != nil {
 			t.Fatal(err)
@@ -80,7 +80,7 @@ func TestRemovalOfLargeRows(t *testing.T) {
 	}
 	must.OK(t, b.Commit(Position{Index: 1}, true))
 	before, _ := b.Size()
-	b.DeleteRows(doomed)
+	b.DeleteRows(checked(doomed))
 	must.OK(t, b.Commit(Position{Index: 2}, true))
 	if after, used := b.Size(); after-before > maxCopied*5/4 || used > before*4/5 {
 		t.Errorf("the file has grown from %d to %d bytes, of which %d are used", before, after, used)
@@ -118,7 +118,7 @@ func TestRemovalsAfterPause(t *testing.T) {
 		doomed = append(doomed, RowID{Revision: rev(i + 1)})
 	}
 	commit(false, 0)
-	b.DeleteRows(doomed)
+	b.DeleteRows(checked(doomed))
 	commit(true, firstRemovals)
 	b.AppendRow(rev(int64(firstRemovals)+1), false, []byte("row"))
 	commit(false, firstRemovals)
@@ -202,7 +202,7 @@ func TestRemovalBelowDamagedRoot(t *testing.T) {
 	f := must.Get(os.OpenFile(b.Path(), os.O_WRONLY, 0))(t)
 	_, err := f.WriteAt(make([]byte, size), root*int64(size))
 	must.OK(t, errors.Join(err, f.Close()))
-	b.DeleteRows([]RowID{{Revision: rev(1)}, {Revision: rev(5)}})
+	b.DeleteRows(checked([]RowID{{Revision: rev(1)}, {Revision: rev(5)}}))
 	if err := b.Commit(Position{Index: 2}, true); !errors.Is(err, errDamaged) {
 		t.Errorf("the commit has returned %v", err)
 	}

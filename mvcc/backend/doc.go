@@ -23,7 +23,7 @@
 //
 // # Goroutines
 //
-// The writer is one goroutine, the apply loop. It calls AppendChecked, Put, Delete, DeleteChecked, EndWindow, Publish,
+// The writer is one goroutine, the apply loop. It calls AppendRow, Put, Delete, DeleteRows, EndWindow, Publish,
 // MarkIndex, CommitIfDue, Commit, Flush and WriterView. The committer is one goroutine of this package, which Open
 // starts and Close ends. It writes sealed batches, renews the read transaction and replaces the file. Any goroutine
 // may call the other methods.

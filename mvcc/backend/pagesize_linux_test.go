@@ -58,7 +58,7 @@ func TestFilesWithLargePages(t *testing.T) {
 			received := newPath(t)
 			must.OK(t, os.WriteFile(received, must.Get(written(t, b, Sweep{}, refuse))(t), 0o600))
 			other := open(t, received, o)
-			if must.OK(t, other.Defragment(t.Context())); other.db.Load().pageSize != newPageSize {
+			if must.OK(t, other.Defragment(t.Context(), Sweep{})); other.db.Load().pageSize != newPageSize {
 				t.Errorf("the page size is %d after a defragmentation", other.db.Load().pageSize)
 			}
 			expect(t, contents(t, other.View()), want...)
@@ -87,7 +87,7 @@ func fillWithGaps(t *testing.T, b *Backend) (rest []string) {
 		}
 	}
 	must.OK(t, advance(b))
-	b.DeleteRows(gone)
+	b.DeleteRows(checked(gone))
 	must.OK(t, advance(b))
 	return rest
 }

@@ -35,7 +35,7 @@ func TestRemovalEstimate(t *testing.T) {
 			b, ids := scattered(t, rng, 3<<20, func() int { return size })
 			doomed := slices.DeleteFunc(ids, func(RowID) bool { return rng.IntN(100) >= percent })
 			want, before := estimate(t, b, doomed), b.db.Load().Stats().TxStats
-			b.DeleteRows(doomed)
+			b.DeleteRows(checked(doomed))
 			must.OK(t, advance(b))
 			after := b.db.Load().Stats().TxStats
 			wrote, slack := after.GetPageAlloc()-before.GetPageAlloc(), int64(32*b.db.Load().pageSize)

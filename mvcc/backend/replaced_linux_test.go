@@ -47,7 +47,7 @@ func TestReplacedFileIsFreedInPieces(t *testing.T) {
 		reader, err := b.Snapshot()
 		must.OK(t, err)
 		defragmenting.Store(true)
-		if err := b.Defragment(t.Context()); !errors.Is(err, fault) {
+		if err := b.Defragment(t.Context(), Sweep{}); !errors.Is(err, fault) {
 			t.Fatalf("%v, want %v", err, fault)
 		}
 		if n, err := reader.WriteTo(io.Discard); err != nil || n != reader.Size() {

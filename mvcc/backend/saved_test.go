@@ -91,13 +91,13 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 			case 3:
 				every, from := rapid.IntRange(1, 4).Draw(r, "every"), rapid.IntRange(0, len(ids)).Draw(r, "from")
 				for i := from; i < len(ids); i += every {
-					b.DeleteRows(ids[i : i+1])
+					b.DeleteRows(checked(ids[i : i+1]))
 				}
 			case 4:
 				must.OK(r, b.CheckLeaves(t.Context()))
 				saveIndex(r, b, "index")
 			case 5:
-				must.OK(r, b.Defragment(t.Context()))
+				must.OK(r, b.Defragment(t.Context(), Sweep{}))
 			default:
 				want := contents(t, b.View())
 				must.OK(r, b.Close())
@@ -189,7 +189,7 @@ func TestDamageWithSavedIndex(t *testing.T) {
 				v.Row(rev(main))
 				v.Row(rev(main + 1))
 			}
-			_ = v.Scan(rev(rapid.Int64Range(0, 705).Draw(r, "from")), EndOf(1000), func(RowID, []byte) bool { return true })
+			_ = scan(VIEW, rev(rapid.Int64Range(0, 705).Draw(r, "from")), EndOf(1000), func(RowID, []byte) bool { return true })
 			v.Release()
 			b.last = rev(1 << 50)
 			b.AppendRow(rev(1<<50+1), false, []byte("row"))
@@ -225,11 +225,11 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 			_, _ = v.Row(rev(500))
 			return b.Damage()
 		},
-		"scan":   func(b *Backend) error { v := b.View(); defer v.Release(); return v.Scan(rev(0), EndOf(2000), all) },
+		"scan":   func(b *Backend) error { v := b.View(); defer v.Release(); return scan(VIEW, rev(0), EndOf(2000), all) },
 		"each":   func(b *Backend) error { return b.ForEach(BucketKey, func(_, _ []byte) error { return nil }) },
 		"hash":   func(b *Backend) error { _, err := b.Hash(t.Context()); return err },
-		"defrag": func(b *Backend) error { return b.Defragment(t.Context()) },
-		"remove": func(b *Backend) error { b.DeleteRows([]RowID{{Revision: rev(10)}}); return advance(b) },
+		"defrag": func(b *Backend) error { return b.Defragment(t.Context(), Sweep{}) },
+		"remove": func(b *Backend) error { b.DeleteRows([]CheckedRow{{Revision: rev(10)}}); return advance(b) },
 		"verify": func(b *Backend) error {
 			return withImage(b, func(s *Snapshot) error { return s.VerifyWith(t.Context(), Sweep{}) })
 		},
@@ -400,7 +400,7 @@ func TestMarkStays(t *testing.T) {
 	if after, err := b.Hash(t.Context()); err != nil || after != before {
 		t.Errorf("hash %x before and %x after: %v", before, after, err)
 	}
-	if must.OK(t, b.Defragment(t.Context())); b.HasIndex() {
+	if must.OK(t, b.Defragment(t.Context(), Sweep{})); b.HasIndex() {
 		t.Error("the leaf sizes count after a defragmentation")
 	}
 	must.OK(t, b.Close())

@@ -107,6 +107,6 @@ func TestRemovalOfChangedRow(t *testing.T) {
 	must.OK(t, b.Commit(Position{Index: 1, Term: 1}, true))
 	flip(t, path, row, rand.New(rand.NewPCG(1, 1)))
 	key := EncodeRowKey(id)
-	b.DeleteChecked([]CheckedRow{{id, RowChecksum(key.Bytes(), []byte(row))}})
+	b.DeleteRows([]CheckedRow{{id, RowChecksum(key.Bytes(), []byte(row))}})
 	must.OK(t, b.Commit(Position{Index: 2, Term: 1}, true), verified(t, b))
 }

@@ -32,7 +32,7 @@ func TestSumFollowsChanges(t *testing.T) {
 		c.step(50)
 		c.commit(t, true)
 		if step%9 == 4 {
-			if err := b.Defragment(t.Context()); err != nil {
+			if err := b.Defragment(t.Context(), Sweep{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -80,11 +80,11 @@ func TestVerifyFindsChangedBits(t *testing.T) {
 				}
 			}
 			check("after the damage")
-			if err := b.Defragment(t.Context()); !errors.Is(err, ErrChanged) {
+			if err := b.Defragment(t.Context(), Sweep{}); !errors.Is(err, ErrChanged) {
 				t.Fatalf("a defragmentation: %v", err)
 			}
 			check("after a defragmentation")
-			b.DeleteRows([]RowID{{rev(2), false}})
+			b.DeleteRows(checked([]RowID{{rev(2), false}}))
 			b.Put(BucketLease, []byte("12345678"), []byte("other"))
 			if err := errors.Join(b.Commit(Position{Index: 2, Term: 1}, true), b.Close()); err != nil {
 				t.Fatal(err)

@@ -152,7 +152,7 @@ func TestSaveReadsFewLeaves(t *testing.T) {
 		}
 	}
 	must.OK(t, advance(b))
-	b.DeleteRows(gaps)
+	b.DeleteRows(checked(gaps))
 	must.OK(t, errors.Join(advance(b), b.Close()))
 	b = open(t, b.Path(), quick())
 	save("a start")
@@ -160,7 +160,7 @@ func TestSaveReadsFewLeaves(t *testing.T) {
 	for main := range int64(6000) { // the free pages of the last step must not matter
 		b.AppendRow(rev(main+3000), false, make([]byte, 10_000))
 	}
-	must.OK(t, errors.Join(advance(b), b.Defragment(t.Context())))
+	must.OK(t, errors.Join(advance(b), b.Defragment(t.Context(), Sweep{})))
 	save("a defragmentation")
 	must.OK(t, b.Close())
 	sameFreePages(t, open(t, b.Path(), quick()))

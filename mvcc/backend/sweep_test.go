@@ -48,7 +48,7 @@ func scattered(t testing.TB, rng *rand.Rand, size int, value func() int) (b *Bac
 				kept = append(kept, group...)
 				continue
 			}
-			b.DeleteRows(group)
+			b.DeleteRows(checked(group))
 			for _, id := range group {
 				total -= sizes[id]
 			}
@@ -185,7 +185,7 @@ func TestSweepBesideCommits(t *testing.T) {
 	data, err := written(t, b, Sweep{Pace: func(int) error {
 		main++
 		b.AppendRow(rev(main), false, make([]byte, 30_000))
-		b.DeleteRows(ids[:50])
+		b.DeleteRows(checked(ids[:50]))
 		ids = ids[50:]
 		return advance(b)
 	}}, refuse)
@@ -256,7 +256,7 @@ func TestHashesOfScatteredLeaves(t *testing.T) {
 		for _, last := range []int64{0, ids[0].Main, ids[rng.IntN(len(ids))].Main, end - 1, end} {
 			counts := func(id RowID, _ []byte) (bool, error) { return id.Main%3 != 0 || id.Main == end, nil }
 			want := uint32(7)
-			must.OK(t, v.Scan(Revision{}, rev(last), func(id RowID, row []byte) bool {
+			must.OK(t, scan(VIEW, Revision{}, rev(last), func(id RowID, row []byte) bool {
 				if ok, _ := counts(id, row); ok {
 					key := EncodeRowKey(id)
 					want = crc32.Update(want, castagnoli, slices.Concat(key.Bytes(), row))

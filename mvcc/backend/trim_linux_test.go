@@ -42,7 +42,7 @@ func TestTrim(t *testing.T) {
 	}
 	must.OK(t, advance(b))
 	all, reader := contents(t, b.View()), b.View()
-	b.DeleteRows(gone)
+	b.DeleteRows(checked(gone))
 	must.OK(t, advance(b))
 	want := contents(t, b.View())
 
@@ -84,7 +84,7 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 			b.AppendRow(rev(main), false, make([]byte, 40_000))
 		}
 		must.OK(r, advance(b))
-		b.DeleteRows(ids[:8])
+		b.DeleteRows(checked(ids[:8]))
 		must.OK(r, advance(b), advance(b))
 		if trim(); b.Holes() == 0 {
 			r.Fatal("the trim has made no hole")
@@ -100,7 +100,7 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 			case 2:
 				every := rapid.IntRange(1, 4).Draw(r, "every")
 				for i := rapid.IntRange(0, len(ids)).Draw(r, "from"); i < len(ids)-1; i += every {
-					b.DeleteRows(ids[i : i+1])
+					b.DeleteRows(checked(ids[i : i+1]))
 				}
 			case 3:
 				must.OK(r, b.CheckLeaves(t.Context()))
@@ -135,7 +135,7 @@ func TestTrimHurriesReaders(t *testing.T) {
 		}
 		must.OK(t, advance(b))
 		reader := b.View()
-		b.DeleteRows(gone[1:])
+		b.DeleteRows(checked(gone[1:]))
 		must.OK(t, advance(b))
 		go func() {
 			defer reader.Release()

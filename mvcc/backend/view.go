@@ -247,18 +247,13 @@ func searchRows(rows []tailRow, rev Revision) int {
 	return sort.Search(len(rows), func(i int) bool { return rows[i].rev.Compare(rev) >= 0 })
 }
 
-// Scan calls visit for each row with from ≤ revision ≤ to, in order, until visit returns false. Rows are valid
-// until Release, and are not checked. The error names a malformed row key or a damaged page of the file.
-func (v *View) Scan(from, to Revision, visit func(id RowID, row []byte) bool) error {
-	return v.backend.Damaged(v.ScanCopies(from, to, func(r CheckedRow, row []byte) bool {
-		return visit(r.RowID, bytes.Clone(row))
-	}))
-}
-
-// ScanCopies is like Scan, but passes a copy of each row, which is valid during that call, and the checksum of that
-// copy. The caller must compare the checksums, and must notice rows that are missing. If that or ScanCopies fails a
-// second time, the caller passes the error to [Backend.Damaged].
-func (v *View) ScanCopies(from, to Revision, visit func(r CheckedRow, row []byte) bool) error {
+// Scan calls visit for each row with from ≤ revision ≤ to, in order, until visit returns false. It passes a copy of
+// the row, which is valid during that call, and the checksum of that copy. The error names a malformed row key or a
+// damaged page of the file.
+//
+// The caller must compare the checksums, and must notice rows that are missing. If that or Scan fails a second time,
+// the caller passes the error to [Backend.Damaged].
+func (v *View) Scan(from, to Revision, visit func(r CheckedRow, row []byte) bool) error {
 	if more, err := v.scanFile(from, to, visit); !more || err != nil {
 		return err
 	}
@@ -266,7 +261,7 @@ func (v *View) ScanCopies(from, to Revision, visit func(r CheckedRow, row []byte
 	return nil
 }
 
-// scanTail is ScanCopies for the rows in memory.
+// scanTail is Scan for the rows in memory.
 func (v *View) scanTail(from, to Revision, visit func(r CheckedRow, row []byte) bool) {
 	tail := v.tail
 	if v.live != nil {
@@ -281,7 +276,7 @@ func (v *View) scanTail(from, to Revision, visit func(r CheckedRow, row []byte) 
 	}
 }
 
-// scanFile is ScanCopies for the rows in the file. more is false if visit returned false.
+// scanFile is Scan for the rows in the file. more is false if visit returned false.
 func (v *View) scanFile(from, to Revision, visit func(r CheckedRow, row []byte) bool) (more bool, err error) {
 	if v.file == nil {
 		return false, nil

@@ -18,10 +18,10 @@ func TestWindows(t *testing.T) {
 		for step := range 60 {
 			c.step(10)
 			if i == 1 && step%7 == 3 {
-				b.DeleteRows(c.live[:1])
+				b.DeleteRows(checked(c.live[:1]))
 				b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte{byte(step)})
 				c.commit(t, true)
-				if err := b.Defragment(t.Context()); err != nil {
+				if err := b.Defragment(t.Context(), Sweep{}); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -26,12 +26,12 @@ func sample(keys int) (*Tree, int64) {
 		main++
 		key := fmt.Appendf(nil, "/k/%d", i*i%keys)
 		if i%5 == 4 {
-			t.Delete(key, backend.Revision{Main: main})
+			t.Delete(key, backend.Revision{Main: main}, 0)
 		} else {
-			t.Put(key, backend.Revision{Main: main, Sub: int64(i)}, int64(i%3-1))
+			t.Put(key, backend.Revision{Main: main, Sub: int64(i)}, int64(i%3-1), noRow)
 		}
 	}
-	t.Put([]byte(strings.Repeat("long", keys)), backend.Revision{Main: main, Sub: 1}, 0)
+	t.Put([]byte(strings.Repeat("long", keys)), backend.Revision{Main: main, Sub: 1}, 0, noRow)
 	return t, main
 }
 
@@ -117,11 +117,11 @@ func TestSlabsAreFreed(t *testing.T) {
 	var removed []weak.Pointer[Entry]
 	for i := range int64(keys) {
 		if i != kept {
-			e, _ := tree.Delete(fmt.Appendf(nil, "%04d", i), backend.Revision{Main: keys + 1, Sub: i})
+			e, _ := tree.Delete(fmt.Appendf(nil, "%04d", i), backend.Revision{Main: keys + 1, Sub: i}, 0)
 			removed = append(removed, weak.Make(e))
 		}
 	}
-	tree.Compact(nil, keys+2, keys, func(backend.RowID) {})
+	tree.Compact(nil, keys+2, keys, func(backend.CheckedRow) {})
 	runtime.GC()
 	left := 0
 	for _, p := range removed {

@@ -164,7 +164,7 @@ type writer struct {
 
 func (w *writer) put(t *rapid.T, key string, rev backend.Revision) {
 	live := w.m.live(key)
-	before, after := w.tree.Put([]byte(key), rev, rev.Main*10)
+	before, after := w.tree.Put([]byte(key), rev, rev.Main*10, noRow)
 	if (before != nil) != (len(w.m[key]) > 0) || before != nil && before.Live() != live {
 		t.Fatalf("put %q: before = %+v", key, before)
 	}
@@ -180,7 +180,7 @@ func (w *writer) put(t *rapid.T, key string, rev backend.Revision) {
 
 func (w *writer) del(t *rapid.T, key string, rev backend.Revision) {
 	live := w.m.live(key)
-	if _, ok := w.tree.Delete([]byte(key), rev); ok != live {
+	if _, ok := w.tree.Delete([]byte(key), rev, 0); ok != live {
 		t.Fatalf("delete %q: %v", key, ok)
 	}
 	if live {
@@ -301,17 +301,17 @@ func TestTreeShrinks(t *testing.T) {
 	main := int64(1)
 	for i := range n {
 		main++
-		tree.Put(fmt.Appendf(nil, "%05d", i*7919%n), backend.Revision{Main: main}, 0)
+		tree.Put(fmt.Appendf(nil, "%05d", i*7919%n), backend.Revision{Main: main}, 0, noRow)
 	}
 	for i := range n {
 		main++
-		if _, ok := tree.Delete(fmt.Appendf(nil, "%05d", i), backend.Revision{Main: main}); !ok {
+		if _, ok := tree.Delete(fmt.Appendf(nil, "%05d", i), backend.Revision{Main: main}, 0); !ok {
 			t.Fatal(i)
 		}
 	}
 	dropped := 0
-	for from := tree.Compact(nil, main+1, 100, func(backend.RowID) { dropped++ }); from != nil; {
-		from = tree.Compact(from, main+1, 100, func(backend.RowID) { dropped++ })
+	for from := tree.Compact(nil, main+1, 100, func(backend.CheckedRow) { dropped++ }); from != nil; {
+		from = tree.Compact(from, main+1, 100, func(backend.CheckedRow) { dropped++ })
 	}
 	if dropped != 2*n || !tree.root.leaf() || tree.root.size() != 0 {
 		t.Fatalf("dropped %d, root of %d", dropped, tree.root.size())
@@ -324,12 +324,12 @@ func TestCompactManyVersions(t *testing.T) {
 	tree, main := new(Tree), int64(1)
 	for i := range keys * (versions + 1) {
 		main++
-		tree.Put(fmt.Appendf(nil, "%03d", i%keys), backend.Revision{Main: main}, 0)
+		tree.Put(fmt.Appendf(nil, "%03d", i%keys), backend.Revision{Main: main}, 0, noRow)
 	}
 	var from []byte
 	for left := keys * versions; left > 0; {
 		dropped := 0
-		from = tree.Compact(from, main, most, func(backend.RowID) { dropped++ })
+		from = tree.Compact(from, main, most, func(backend.CheckedRow) { dropped++ })
 		if left -= dropped; dropped != most*dropsPerEntry || (from == nil) != (left == 0) {
 			t.Fatalf("a step dropped %d rows, %d are left, and the next key is %q", dropped, left, from)
 		}
@@ -339,12 +339,12 @@ func TestCompactManyVersions(t *testing.T) {
 // Compaction leaves what was changed at its revision or later, and what the key was at it.
 func TestCompactEntry(t *testing.T) {
 	var tree Tree
-	put := func(main, sub int64) { tree.Put([]byte("k"), backend.Revision{Main: main, Sub: sub}, 0) }
+	put := func(main, sub int64) { tree.Put([]byte("k"), backend.Revision{Main: main, Sub: sub}, 0, noRow) }
 	put(2, 0)
 	put(3, 0)
-	tree.Delete([]byte("k"), backend.Revision{Main: 5})
+	tree.Delete([]byte("k"), backend.Revision{Main: 5}, 0)
 	put(5, 1)
-	tree.Delete([]byte("k"), backend.Revision{Main: 7})
+	tree.Delete([]byte("k"), backend.Revision{Main: 7}, 0)
 	put(9, 0)
 	for _, c := range []struct {
 		at   int64
@@ -376,12 +376,12 @@ func TestAllocationsOfCompaction(t *testing.T) {
 	var trees [2]Tree // AllocsPerRun makes one more call
 	for i := range 2 * keys {
 		for j := range trees {
-			trees[j].Put(fmt.Appendf(nil, "%05d", i%keys), backend.Revision{Main: int64(2 + i)}, 0)
+			trees[j].Put(fmt.Appendf(nil, "%05d", i%keys), backend.Revision{Main: int64(2 + i)}, 0, noRow)
 		}
 	}
 	run, dropped := 0, 0
 	n := testing.AllocsPerRun(1, func() {
-		trees[run].Compact(nil, 2+2*keys, keys, func(backend.RowID) { dropped++ })
+		trees[run].Compact(nil, 2+2*keys, keys, func(backend.CheckedRow) { dropped++ })
 		run++
 	})
 	if dropped != 2*keys || n > 1.2*keys {
@@ -394,7 +394,7 @@ func TestHotKey(t *testing.T) {
 	var tree Tree
 	var entries []*Entry
 	for main := int64(2); main < 5000; main++ {
-		_, e := tree.Put([]byte("hot"), backend.Revision{Main: main}, 0)
+		_, e := tree.Put([]byte("hot"), backend.Revision{Main: main}, 0, noRow)
 		if main%500 == 0 {
 			tree.Snapshot()
 			entries = append(entries, e)
@@ -417,3 +417,6 @@ func TestHotKey(t *testing.T) {
 		t.Fatal(i)
 	}
 }
+
+// noRow is the argument write of Put for a test that needs no checksums.
+func noRow(*Entry) uint32 { return 0 }

@@ -17,7 +17,7 @@ func churn(tree *Tree, rng *rand.Rand, main int64, keys, puts int) int64 {
 	for range puts {
 		main++
 		key = fmt.Appendf(key[:0], "/registry/pods/default/pod-%016d", rng.IntN(keys))
-		if tree.Put(key, backend.Revision{Main: main}, 0); main%16 == 0 {
+		if tree.Put(key, backend.Revision{Main: main}, 0, noRow); main%16 == 0 {
 			tree.Snapshot()
 		}
 	}
@@ -41,7 +41,7 @@ func TestSlabsUnderChurn(t *testing.T) {
 	for _, puts := range []int{4 * keys, keys / 3, 12 * keys, keys / 10, keys} {
 		main = churn(tree, rng, main, keys, puts)
 		for from := []byte{}; from != nil; {
-			from = tree.Compact(from, main, 100, func(backend.RowID) {})
+			from = tree.Compact(from, main, 100, func(backend.CheckedRow) {})
 		}
 		if o, b := liveHeap(); o-objects > keys/2 || b-bytes > 190*keys {
 			t.Errorf("after %d puts, %d keys have %d objects with %d bytes", main, keys, o-objects, b-bytes)

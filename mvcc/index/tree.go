@@ -86,15 +86,10 @@ func one(b bool) int32 {
 	return 0
 }
 
-// Put records a put of key at rev, which must be after all earlier revisions of the key. It returns
-// the previous entry and the new one. The previous entry may be dead, and is nil if there was none.
-// Put copies a new key.
-func (t *Tree) Put(key []byte, rev backend.Revision, lease int64) (before, after *Entry) {
-	return t.PutRow(key, rev, lease, func(*Entry) uint32 { return 0 })
-}
-
-// PutRow is like Put, and stores the checksum that write returns. write makes the row from the new entry.
-func (t *Tree) PutRow(
+// Put records a put of key at rev, which must be after all earlier revisions of the key. write makes the row from the
+// new entry, and returns its checksum. Put returns the previous entry and the new one. The previous entry may be dead,
+// and is nil if there was none. Put copies a new key.
+func (t *Tree) Put(
 	key []byte,
 	rev backend.Revision,
 	lease int64,
@@ -119,14 +114,9 @@ func (t *Tree) PutRow(
 	return before, after
 }
 
-// Delete records the deletion of key at rev and returns the previous entry. If the key is not live,
-// Delete does nothing and ok is false.
-func (t *Tree) Delete(key []byte, rev backend.Revision) (before *Entry, ok bool) {
-	return t.DeleteRow(key, rev, 0)
-}
-
-// DeleteRow is like Delete, and stores the checksum of the tombstone.
-func (t *Tree) DeleteRow(key []byte, rev backend.Revision, checksum uint32) (before *Entry, ok bool) {
+// Delete records the deletion of key at rev with the checksum of its tombstone, and returns the previous entry. If the
+// key is not live, Delete does nothing and ok is false.
+func (t *Tree) Delete(key []byte, rev backend.Revision, checksum uint32) (before *Entry, ok bool) {
 	var p path
 	t.find(key, &p)
 	before = p.entry()
@@ -245,12 +235,7 @@ const dropsPerEntry = 16
 // Compact compacts at most most entries that have something to remove, from the key from on, at
 // main revision at. It takes fewer if they have many rows. It calls drop for each row that the compaction removes.
 // next is the key to continue from, or nil if the compaction is complete.
-func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.RowID)) (next []byte) {
-	return t.CompactRows(from, at, most, func(r backend.CheckedRow) { drop(r.RowID) })
-}
-
-// CompactRows is like Compact, and also passes the checksums of the rows.
-func (t *Tree) CompactRows(from []byte, at int64, most int, drop func(backend.CheckedRow)) (next []byte) {
+func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.CheckedRow)) (next []byte) {
 	// Collect the entries first, since changes invalidate the iterator.
 	todo := make([]*Entry, 0, most)
 	it := t.Current().seek(from, walkGarbage, 0)

@@ -86,7 +86,7 @@ func create(b *testing.B, path string) {
 	random := rand.NewChaCha8([32]byte{})
 	value := make([]byte, *valueBytes)
 	_, _ = random.Read(value) // never fails
-	var ids []backend.RowID
+	var ids []backend.CheckedRow
 	var pos backend.Position
 	changes, main := 0, int64(1)
 	changed := func(n int) {
@@ -96,7 +96,7 @@ func create(b *testing.B, path string) {
 		}
 	}
 	for range 3 {
-		var rest []backend.RowID
+		var rest []backend.CheckedRow
 		for group := range slices.Chunk(ids, 12) {
 			if random.Uint64()%2 == 0 {
 				rest = append(rest, group...)
@@ -110,7 +110,7 @@ func create(b *testing.B, path string) {
 			key := fmt.Appendf(nil, "/registry/pods/default/%016x", random.Uint64())
 			row, err := (&kvpb.KeyValue{Key: key, Value: value, CreateRevision: main, ModRevision: main, Version: 1}).MarshalVT()
 			must.OK(b, err)
-			id := backend.RowID{Revision: backend.Revision{Main: main}}
+			id := backend.CheckedRow{Revision: backend.Revision{Main: main}}
 			data.AppendRow(id.Revision, false, row)
 			ids = append(ids, id)
 		}

@@ -25,7 +25,7 @@ const (
 type File interface {
 	Size() (total, inUse int64)
 	Limits() pace.Limits
-	DefragmentWith(ctx context.Context, hooks backend.Sweep) error
+	Defragment(ctx context.Context, hooks backend.Sweep) error
 }
 
 // DefragOptions configure a Defragmenter.
@@ -107,7 +107,7 @@ func (d *Defragmenter) defragment(ctx context.Context) error {
 		begin, f := time.Now(), d.o.File()
 		before, used := f.Size()
 		d.o.Logger.Info("defragmenting", zap.Int64("current-db-size-bytes", before), zap.Int64("current-db-size-in-use-bytes", used))
-		err := f.DefragmentWith(ctx, d.hooks(ctx))
+		err := f.Defragment(ctx, d.hooks(ctx))
 		switch {
 		case err == nil:
 			after, _ := f.Size()

@@ -27,7 +27,7 @@ func (f *fakeFile) Size() (total, inUse int64) { return f.total, f.used }
 
 func (*fakeFile) Limits() pace.Limits { return pace.DefaultLimits() }
 
-func (f *fakeFile) DefragmentWith(ctx context.Context, _ backend.Sweep) error {
+func (f *fakeFile) Defragment(ctx context.Context, _ backend.Sweep) error {
 	f.runs.Add(1)
 	if f.err != nil {
 		return f.err

@@ -99,7 +99,7 @@ func TestCompactionBesideLargeDefragmentation(t *testing.T) {
 		return err
 	}
 	compacted := false
-	err := errors.Join(m.Commit(true), m.Backend.DefragmentWith(t.Context(), backend.Sweep{Pace: func(int) error {
+	err := errors.Join(m.Commit(true), m.Backend.Defragment(t.Context(), backend.Sweep{Pace: func(int) error {
 		if compacted || m.Backend.Removals().Copied < manyHeld {
 			return nil
 		}

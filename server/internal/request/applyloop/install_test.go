@@ -61,7 +61,7 @@ func TestSnapshotEndsDefragmentation(t *testing.T) {
 		// No apply loop runs, so a defragmentation that has begun would wait for one.
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		return nil, fmt.Errorf("defragmentation during the installation: %w", m.Backend.Defragment(ctx))
+		return nil, fmt.Errorf("defragmentation during the installation: %w", m.Backend.Defragment(ctx, backend.Sweep{}))
 	}
 	l := NewLoop(NewState(m, 1), Options{Snaps: files, Meter: noMeter{}, Install: install, Logger: zap.NewNop()})
 	if err := l.replaceData(h.Position); !errors.Is(err, backend.ErrDefragStopped) {

@@ -119,6 +119,6 @@ type File interface {
 	Image() (*backend.Snapshot, error)
 	Snapshot() (*backend.Snapshot, error)
 	Limits() pace.Limits
-	DefragmentWith(ctx context.Context, hooks backend.Sweep) error
+	Defragment(ctx context.Context, hooks backend.Sweep) error
 	Replaced() <-chan struct{}
 }
