@@ -17,7 +17,7 @@ func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
 	if x.m.Members.Level() >= formatlevel.LeaseNames {
 		d.Name = strings.Clone(r.GetName())
 	}
-	change, err := x.m.Leases.GrantWith(lease.ID(r.GetID()), r.GetTTL(), d)
+	change, err := x.m.Leases.Grant(lease.ID(r.GetID()), r.GetTTL(), d)
 	if err != nil {
 		return failed(err)
 	}

@@ -24,7 +24,7 @@ func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
 	// leases. Their ends look random, so that they do not take one that a client will ask for.
 	rising := uint64(x.rev)<<20 | uint64(crc32.ChecksumIEEE(r.GetKey())>>12)
 	for id := lease.ID(1<<61 | rising%(1<<61)); ; id++ {
-		if change, err := x.m.Leases.GrantWith(id, ttl, details); err == nil {
+		if change, err := x.m.Leases.Grant(id, ttl, details); err == nil {
 			x.implied = append(x.implied, change)
 			return int64(id)
 		}

@@ -55,7 +55,7 @@ func (m *Machine) CheckFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(image.VerifyWith(ctx, backend.Sweep{}), image.Close())
+	return errors.Join(image.Verify(ctx, backend.Sweep{}), image.Close())
 }
 
 // verifyAll panics if Check returns an error. It runs after Open and after each compaction, if

@@ -43,7 +43,7 @@ func withLeader(t *testing.T, test func(*testing.T, *leader)) {
 func (l *leader) grant(n int, ttl int64, d Details) ID {
 	for range n {
 		l.last++
-		c, err := l.leases.GrantWith(l.last, ttl, d)
+		c, err := l.leases.Grant(l.last, ttl, d)
 		if err != nil {
 			l.t.Fatal(err)
 		}
@@ -203,12 +203,14 @@ func TestSettleBeginsWithTheMostUrgent(t *testing.T) {
 		var firsts []ID
 		total := 0
 		note := func(_ uint64, cs []Checkpoint) { firsts, total = append(firsts, cs[0].ID), total+len(cs) }
-		l.SettleWhile(false, note, func() bool { return len(firsts) < 3 })
+		l.Settle(false, note, func() bool { return len(firsts) < 3 })
 		if want := []ID{granted, short, maxCheckpoints}; !slices.Equal(firsts, want) {
 			t.Errorf("the batches begin with %v, want %v", firsts, want)
 		}
-		if l.SettleImplicit(note); total != l.leases.Len() {
+		if l.Settle(true, note, always); total != l.leases.Len() {
 			t.Errorf("%d checkpoints for %d leases", total, l.leases.Len())
 		}
 	})
 }
+
+func always() bool { return true }

@@ -67,7 +67,7 @@
 //
 // Leases with T below 20 s are not checkpointed. A batch has at most [maxCheckpoints] leases. Before
 // a planned change of the leader, the server writes down what these rules leave out, as far as its
-// time permits ([Expirer.SettleWhile]).
+// time permits ([Expirer.Settle]).
 //
 // # Locks and goroutines
 //

@@ -39,7 +39,7 @@ func pass(d time.Duration) { <-time.After(d) }
 
 func grant(t *testing.T, table *Table, e *Expirer, id ID, ttl int64) {
 	t.Helper()
-	c, err := table.Grant(id, ttl)
+	c, err := table.Grant(id, ttl, Details{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -385,7 +385,7 @@ func TestRemainingWaitsForReset(t *testing.T) {
 func TestResetDoesNotSettleLaterCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table, e := openTable(t), newExpirer()
-		if _, err := table.Grant(1, 100); err != nil {
+		if _, err := table.Grant(1, 100, Details{}); err != nil {
 			t.Fatal(err)
 		}
 		table.Checkpoint(1, 90)
@@ -407,7 +407,7 @@ func TestResetDoesNotSettleLaterCheckpoint(t *testing.T) {
 func TestSettleBeforeHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table, e := openTable(t), newExpirer()
-		e.Settle(func(uint64, []Checkpoint) { t.Error("a member that does not lead has nothing to settle") })
+		e.Settle(false, func(uint64, []Checkpoint) { t.Error("a member that does not lead has nothing to settle") }, always)
 		e.Promote(4, table, 0)
 		grant(t, table, e, 1, 600) // left alone
 		grant(t, table, e, 2, 10)  // left alone, too short for checkpoints in normal times
@@ -419,14 +419,14 @@ func TestSettleBeforeHandover(t *testing.T) {
 		grant(t, table, e, 4, 600) // just granted
 		got := make(map[ID]int64)
 		settle := func() {
-			e.Settle(func(term uint64, cs []Checkpoint) {
+			e.Settle(false, func(term uint64, cs []Checkpoint) {
 				if term != 4 {
 					t.Errorf("term %d", term)
 				}
 				for _, c := range cs {
 					got[c.ID] = c.Remaining
 				}
-			})
+			}, always)
 		}
 		settle()
 		if len(got) != 2 || got[1] != 595 || got[2] != 5 {
@@ -461,7 +461,7 @@ func TestWithoutCheckpoints(t *testing.T) {
 		pass(500 * time.Second)
 		never := func(uint64, []Checkpoint) { t.Error("a checkpoint was proposed") }
 		e.Checkpoints(maxCheckpoints, never)
-		e.Settle(never)
+		e.Settle(false, never, always)
 	})
 }
 
@@ -473,7 +473,7 @@ func TestImplicitLeasesWaitForOthers(t *testing.T) {
 			table, e := openTable(t), newExpirer()
 			e.Promote(1, table, 0)
 			for id := range ID(crowd) {
-				c, err := table.GrantWith(1+id, 5, Details{Implicit: true})
+				c, err := table.Grant(1+id, 5, Details{Implicit: true})
 				if err != nil {
 					t.Fatal(err)
 				}

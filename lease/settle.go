@@ -14,25 +14,17 @@ const settleStep = time.Second
 // batches of at most [maxCheckpoints]. If they are applied before a planned change of the leader,
 // that extends a lease only by the time that the change takes.
 //
+// Settle calls more after each batch, and stops if that returns false. more may block. Granted leases come before
+// implicit ones. Among each kind, those come first that a change of the leader would extend by the largest share of
+// their TTL.
+//
+// onlyImplicit is for a leader that stops without a successor. Without these checkpoints, keys with a TTL would never
+// expire in a member that restarts often. Other leases keep their time, because their clients cannot renew them until
+// they have connected again.
+//
 // Settle skips leases that a client keeps alive, as [Expirer.Checkpoints] does: each of them would cost
 // another log entry at its next renewal. See [Duties.Checkpoint] for what propose may do.
-func (e *Expirer) Settle(propose func(term uint64, cs []Checkpoint)) {
-	e.SettleWhile(false, propose, always)
-}
-
-// SettleImplicit is Settle for the implicit leases, before the leader stops without a successor. Otherwise keys with
-// a TTL would never expire in a member that restarts often. Other leases keep their time, because their clients
-// cannot renew them until they have connected again.
-func (e *Expirer) SettleImplicit(propose func(term uint64, cs []Checkpoint)) {
-	e.SettleWhile(true, propose, always)
-}
-
-func always() bool { return true }
-
-// SettleWhile is Settle or SettleImplicit, but calls more after each batch, and stops if that
-// returns false. more may block. Granted leases come before implicit ones. Among each kind, those
-// come first that a change of the leader would extend by the largest share of their TTL.
-func (e *Expirer) SettleWhile(onlyImplicit bool, propose func(term uint64, cs []Checkpoint), more func() bool) {
+func (e *Expirer) Settle(onlyImplicit bool, propose func(term uint64, cs []Checkpoint), more func() bool) {
 	kinds := []*backlog{&e.granted, &e.implicit}
 	if onlyImplicit {
 		kinds = kinds[1:]

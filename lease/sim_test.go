@@ -32,7 +32,7 @@ func (w *world) grant() {
 	id, ttl := w.nextID, rapid.Int64Range(20, 120).Draw(w.t, "ttl")
 	w.queue = append(w.queue, proposal{
 		apply: func() {
-			c, err := w.table.Grant(id, ttl)
+			c, err := w.table.Grant(id, ttl, Details{})
 			if err != nil {
 				w.t.Fatal(err)
 			}
@@ -151,7 +151,7 @@ func TestNeverEarly(t *testing.T) {
 				case "lead":
 					w.lead()
 				case "settle":
-					w.e.Settle(w.propose)
+					w.e.Settle(false, w.propose, always)
 				}
 			}
 			w.settle()

@@ -136,10 +136,7 @@ func (t *Table) checkGrant(id ID, ttl int64) error {
 
 // Grant adds a lease. ttl is in seconds, and at least 1 is granted. The errors are those of
 // [Table.checkGrant].
-func (t *Table) Grant(id ID, ttl int64) (Change, error) { return t.GrantWith(id, ttl, Details{}) }
-
-// GrantWith is [Table.Grant] for a lease with details.
-func (t *Table) GrantWith(id ID, ttl int64, d Details) (Change, error) {
+func (t *Table) Grant(id ID, ttl int64, d Details) (Change, error) {
 	if err := t.checkGrant(id, ttl); err != nil {
 		return Change{}, err
 	}

@@ -19,7 +19,7 @@ import (
 
 func TestGrantErrors(t *testing.T) {
 	table := openTable(t)
-	if _, err := table.Grant(-5, 10); err != nil {
+	if _, err := table.Grant(-5, 10, Details{}); err != nil {
 		t.Fatal(err)
 	}
 	tests := []struct {
@@ -35,7 +35,7 @@ func TestGrantErrors(t *testing.T) {
 		{math.MinInt64, 0, nil},
 	}
 	for _, tc := range tests {
-		c, err := table.Grant(tc.id, tc.ttl)
+		c, err := table.Grant(tc.id, tc.ttl, Details{})
 		if !errors.Is(err, tc.want) {
 			t.Errorf("grant %d for %d s: %v, want %v", tc.id, tc.ttl, err, tc.want)
 		}
@@ -102,7 +102,7 @@ func TestTableAgainstModel(t *testing.T) {
 			"grant": func(t *rapid.T) {
 				id, ttl := ids.Draw(t, "id"), rapid.Int64Range(1, 100).Draw(t, "ttl")
 				_, exists := leases[id]
-				if _, err := table.Grant(id, ttl); (err == nil) == exists {
+				if _, err := table.Grant(id, ttl, Details{}); (err == nil) == exists {
 					t.Fatalf("grant %d: %v, exists %t", id, err, exists)
 				}
 				if !exists {
@@ -222,7 +222,7 @@ func TestReadersBesideWriter(t *testing.T) {
 	}
 	for round := range 50 {
 		for id := ID(1); id <= 100; id++ {
-			c, err := table.Grant(id, 60)
+			c, err := table.Grant(id, 60, Details{})
 			if err != nil {
 				t.Fatal(err)
 			}

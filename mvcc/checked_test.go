@@ -290,7 +290,7 @@ func TestRemovalEndsDamage(t *testing.T) {
 	}
 	must.OK(t, f.commit())
 	image := must.Get(f.b.Image())(t)
-	must.OK(t, image.VerifyWith(t.Context(), backend.Sweep{}), image.Close())
+	must.OK(t, image.Verify(t.Context(), backend.Sweep{}), image.Close())
 	must.OK(t, f.b.Damage())
 }
 

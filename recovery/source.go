@@ -153,7 +153,7 @@ func (s *source) verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(image.VerifyWith(ctx, backend.Sweep{}), image.Close())
+	return errors.Join(image.Verify(ctx, backend.Sweep{}), image.Close())
 }
 
 func (s *source) copyFile(ctx context.Context, path string, copied func(n int)) error {

@@ -145,7 +145,7 @@ func (n *Node) VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err = n.refuseDamage(image.VerifyWith(ctx, n.yielding(ctx))); err != nil {
+	if err = n.refuseDamage(image.Verify(ctx, n.yielding(ctx))); err != nil {
 		_ = image.Close() // only read
 		return nil, err
 	}

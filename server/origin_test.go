@@ -51,7 +51,7 @@ func TestFoundedTwice(t *testing.T) {
 				c.wipe(i)
 			}
 			testFoundedTwice(t, c, func(i int) {
-				_, err := snapshot.Restore(snapshot.Restoring{
+				_, err := snapshot.Restore(t.Context(), snapshot.Restoring{
 					Path: file, Dir: datadir.Dir{Root: c.cfgs[i].DataDir}, Name: c.cfgs[i].Name,
 					PeerURLs: c.cfgs[i].PeerURLs, Cluster: c.cfgs[i].InitialCluster, Token: "t",
 				})

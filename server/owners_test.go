@@ -16,7 +16,7 @@ func TestListedIDsAreBounded(t *testing.T) {
 	table, err := lease.Open(b)
 	must.OK(t, err)
 	for id := range lease.ID(maxListedIDs + 2) {
-		_, err := table.GrantWith(id+1, 60, lease.Details{Owner: "a", Implicit: id == 0})
+		_, err := table.Grant(id+1, 60, lease.Details{Owner: "a", Implicit: id == 0})
 		must.OK(t, err)
 	}
 	if ids := listedIDs(table, "a"); len(ids) != maxListedIDs || ids[0] != 2 {

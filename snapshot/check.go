@@ -15,11 +15,8 @@ import (
 var ErrDamaged = errors.New("is damaged")
 
 // Check opens the file at path and calls [File.Check]. The SHA-256 of a snapshot cannot replace that: it also
-// matches data that were damaged before the snapshot was saved.
-func Check(ctx context.Context, path string) error { return CheckProgress(ctx, path, nil) }
-
-// CheckProgress is like [Check], but calls progress unless it is nil.
-func CheckProgress(ctx context.Context, path string, progress Progress) error {
+// matches data that were damaged before the snapshot was saved. progress may be nil.
+func Check(ctx context.Context, path string, progress Progress) error {
 	return check(ctx, path, backend.Sweep{Progress: progress})
 }
 

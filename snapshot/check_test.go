@@ -98,7 +98,7 @@ func TestCheckAgainstComparison(t *testing.T) {
 		"":        good,
 		"lease 2": bytes.ReplaceAll(good, []byte("v\x30\x01"), []byte("v\x30\x02")),
 	} {
-		err := Check(t.Context(), withSum(t, data))
+		err := Check(t.Context(), withSum(t, data), nil)
 		if (err == nil) != (name == "") || !strings.Contains(fmt.Sprint(err), name) {
 			t.Errorf("%q: %v", name, err)
 		}
@@ -122,13 +122,13 @@ func TestRestoreInPieces(t *testing.T) {
 		var copied int64
 		r.Progress = func(done, _ int64) { copied = done }
 		if from >= 0 {
-			if _, err := Restore(r); !errors.Is(err, ErrDamaged) || !errors.Is(err, backend.ErrChanged) {
+			if _, err := Restore(t.Context(), r); !errors.Is(err, ErrDamaged) || !errors.Is(err, backend.ErrChanged) {
 				t.Fatalf("damage after offset %d: %v", from, err)
 			}
 			r.Force = func(error) {}
 		}
-		_, err := Restore(r)
-		must.OK(t, errors.Join(err, Check(t.Context(), r.Dir.Root)))
+		_, err := Restore(t.Context(), r)
+		must.OK(t, errors.Join(err, Check(t.Context(), r.Dir.Root, nil)))
 		if copied != int64(len(good)) || hashOf(t, r.Path) != hashOf(t, datadir.Dir{Root: r.Dir.Root}.Data()) {
 			t.Errorf("damage after offset %d: the rows differ, or %d of %d bytes were reported", from, copied, len(good))
 		}
@@ -160,10 +160,10 @@ func TestPasses(t *testing.T) {
 		}
 		return (read[1] - read[0]) / float64(len(data))
 	}
-	if n := passes(func() error { return Check(t.Context(), path) }); n < 0.9 || n > 1.1 {
+	if n := passes(func() error { return Check(t.Context(), path, nil) }); n < 0.9 || n > 1.1 {
 		t.Errorf("a check takes %.2f passes", n)
 	}
-	if n := passes(func() error { _, err := Restore(restoring(path, t.TempDir())); return err }); n > 2.3 {
+	if n := passes(func() error { _, err := Restore(t.Context(), restoring(path, t.TempDir())); return err }); n > 2.3 {
 		t.Errorf("a restore takes %.2f passes", n)
 	}
 }

@@ -34,13 +34,8 @@ func WriteSum(w io.Writer, data io.WriterTo) error {
 // Progress is called with the number of bytes that were read so far, and with the size of the file.
 type Progress func(done, size int64)
 
-// Verify reads the file at path and compares its checksum with its data. progress may be nil.
-func Verify(path string, progress Progress) error {
-	return VerifyContext(context.Background(), path, progress)
-}
-
-// VerifyContext is like [Verify], but fails when ctx ends.
-func VerifyContext(ctx context.Context, path string, progress Progress) error {
+// Verify reads the file at path and compares its checksum with its data. It fails when ctx ends. progress may be nil.
+func Verify(ctx context.Context, path string, progress Progress) error {
 	_, err := copyData(untilEnd{ctx, io.Discard}, path, true, progress)
 	return err
 }

@@ -63,7 +63,7 @@ func verifyLast(ctx context.Context, m *apply.Machine) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(image.VerifyWith(ctx, backend.Sweep{}), image.Close())
+	return errors.Join(image.Verify(ctx, backend.Sweep{}), image.Close())
 }
 
 // prepareForEtcd removes the state that etcd would refuse or misread.
@@ -87,13 +87,8 @@ func prepareForEtcd(ctx context.Context, m *apply.Machine) error {
 	return m.Found(m.Position().Index, m.Position().Term, members, false)
 }
 
-// Copy checks the snapshot at path as [Restore] does, and copies its data to a new file.
-func Copy(to, path string, progress Progress) error {
-	return CopyContext(context.Background(), to, path, progress)
-}
-
-// CopyContext is like [Copy], but fails when ctx ends.
-func CopyContext(ctx context.Context, to, path string, progress Progress) error {
+// Copy checks the snapshot at path as [Restore] does, and copies its data to a new file. It fails when ctx ends.
+func Copy(ctx context.Context, to, path string, progress Progress) error {
 	err := Restoring{Path: path, Progress: progress}.fill(ctx, to)
 	if err != nil && !errors.Is(err, os.ErrExist) {
 		_ = os.Remove(to) // the first error matters

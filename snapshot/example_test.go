@@ -42,7 +42,7 @@ func Example() {
 		return err
 	}
 	// An earlier backup at path is replaced only if the checksum of the new one is right.
-	verify := func(temp string) error { return snapshot.VerifyContext(ctx, temp, nil) }
+	verify := func(temp string) error { return snapshot.Verify(ctx, temp, nil) }
 	if err := snapshot.WriteChecked(path, save, verify); err != nil {
 		log.Fatal(err)
 	}

@@ -43,13 +43,10 @@ type Restoring struct {
 	Force func(damage error)
 }
 
-// Restore creates a founding member of a new cluster that begins with the data of a snapshot, see
-// [datadir.Dir.Restore]. Each founder must be restored from the same snapshot. Restore returns what it
-// has created.
-func Restore(r Restoring) (datadir.New, error) { return RestoreContext(context.Background(), r) }
-
-// RestoreContext is like [Restore], but fails and leaves nothing if ctx ends while it reads the snapshot.
-func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error) {
+// Restore creates an initial member of a new cluster that begins with the data of a snapshot, see
+// [datadir.Dir.Restore]. Each initial member must be restored from the same snapshot. Restore returns what it
+// has created. If ctx ends while it reads the snapshot, it fails and leaves nothing.
+func Restore(ctx context.Context, r Restoring) (_ datadir.New, err error) {
 	if r.NoSum { // a member that writes to the file meanwhile would damage the copy, and nothing would show it
 		b, openErr := backend.Open(r.Path, backend.Options{ReadOnly: true, TablesOnly: true})
 		if openErr != nil {

@@ -108,8 +108,8 @@ func TestCompressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, opened := Open(path, time.Second)
-	_, restored := Restore(restoring(path, filepath.Join(t.TempDir(), "new")))
-	for _, err := range []error{Verify(path, nil), opened, restored} {
+	_, restored := Restore(t.Context(), restoring(path, filepath.Join(t.TempDir(), "new")))
+	for _, err := range []error{Verify(t.Context(), path, nil), opened, restored} {
 		if err == nil || !strings.Contains(err.Error(), "decompress it with gzip") {
 			t.Error(err)
 		}
@@ -118,7 +118,7 @@ func TestCompressed(t *testing.T) {
 
 func TestDeviceIsNoSnapshot(t *testing.T) {
 	_, opened := Open(os.DevNull, time.Second)
-	for _, err := range []error{Verify(os.DevNull, nil), opened} {
+	for _, err := range []error{Verify(t.Context(), os.DevNull, nil), opened} {
 		if err == nil || !strings.Contains(err.Error(), "name the file of a snapshot") {
 			t.Error(err)
 		}
@@ -140,7 +140,7 @@ func TestDamage(t *testing.T) {
 		if err := os.WriteFile(path, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := Verify(path, nil); err == nil || !strings.Contains(err.Error(), "expected sha256") {
+		if err := Verify(t.Context(), path, nil); err == nil || !strings.Contains(err.Error(), "expected sha256") {
 			t.Errorf("bit %d: %v", bit, err)
 		}
 		if f, err := Open(path, time.Second); err == nil { // must not panic, whatever it returns
@@ -151,7 +151,7 @@ func TestDamage(t *testing.T) {
 			}
 		}
 		dir := filepath.Join(t.TempDir(), "new")
-		if _, err := Restore(restoring(path, dir)); err == nil {
+		if _, err := Restore(t.Context(), restoring(path, dir)); err == nil {
 			t.Errorf("bit %d: a damaged snapshot was restored", bit)
 		}
 		if _, err := os.Stat(filepath.Join(dir, "member")); err == nil {
@@ -162,7 +162,7 @@ func TestDamage(t *testing.T) {
 		if err := os.WriteFile(path, good[:size], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := Verify(path, nil); err == nil {
+		if err := Verify(t.Context(), path, nil); err == nil {
 			t.Errorf("a part of %d bytes was accepted", size)
 		}
 	}
@@ -199,7 +199,7 @@ func TestFailedRestoreLeavesNothing(t *testing.T) {
 		}
 		r := restoring(bad, filepath.Join(parent, "data"))
 		r.Dir.WAL, r.NoSum = filepath.Join(parent, "wal"), c.noSum
-		_, err := Restore(r)
+		_, err := Restore(t.Context(), r)
 		if err == nil || !strings.Contains(err.Error(), c.problem) || !strings.Contains(err.Error(), bad) || strings.Contains(err.Error(), "remove this member") {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -207,7 +207,7 @@ func TestFailedRestoreLeavesNothing(t *testing.T) {
 			t.Errorf("%s: %s is left", name, parent)
 		}
 		r.Path, r.NoSum = path, false
-		if _, err := Restore(r); err != nil {
+		if _, err := Restore(t.Context(), r); err != nil {
 			t.Errorf("%s: the next attempt: %v", name, err)
 		}
 	}
@@ -219,13 +219,13 @@ func TestInterruptedRestore(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r := restoring(save(t, 30_000), dir)
 	r.Progress, r.Force = func(_, _ int64) { cancel() }, func(damage error) { t.Error(damage) }
-	if _, err := RestoreContext(ctx, r); !errors.Is(err, context.Canceled) {
+	if _, err := Restore(ctx, r); !errors.Is(err, context.Canceled) {
 		t.Errorf("the restore returns %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s is left", dir)
 	}
-	if _, err := Restore(r); err != nil {
+	if _, err := Restore(t.Context(), r); err != nil {
 		t.Errorf("the next attempt: %v", err)
 	}
 }
@@ -240,13 +240,13 @@ func TestFileInUse(t *testing.T) {
 	}
 	r := restoring(path, t.TempDir())
 	r.NoSum = true
-	if _, err := Restore(r); err == nil || !strings.Contains(err.Error(), "in use") {
+	if _, err := Restore(t.Context(), r); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Error(err)
 	}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Restore(r); err != nil {
+	if _, err := Restore(t.Context(), r); err != nil {
 		t.Error(err)
 	}
 }
@@ -254,7 +254,7 @@ func TestFileInUse(t *testing.T) {
 // Only the owner can read the data file of a restored member, also if it is moved to another directory.
 func TestRestoredFileIsPrivate(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := Restore(restoring(save(t, 1), dir)); err != nil {
+	if _, err := Restore(t.Context(), restoring(save(t, 1), dir)); err != nil {
 		t.Fatal(err)
 	}
 	info, err := os.Stat(datadir.Dir{Root: dir}.Data())
@@ -271,7 +271,7 @@ func TestNewIDs(t *testing.T) {
 	one, two := save(t, 1), save(t, 2)
 	seen := map[uint64]bool{}
 	for _, path := range []string{one, two, one} {
-		made, err := Restore(restoring(path, t.TempDir()))
+		made, err := Restore(t.Context(), restoring(path, t.TempDir()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -282,7 +282,7 @@ func TestNewIDs(t *testing.T) {
 	}
 	r := restoring(one, t.TempDir())
 	r.KeepRevisions = true
-	if made, err := Restore(r); err != nil || seen[uint64(made.Cluster)] {
+	if made, err := Restore(t.Context(), r); err != nil || seen[uint64(made.Cluster)] {
 		t.Errorf("with the old revisions: %+v, %v", made, err)
 	}
 }

@@ -19,14 +19,6 @@ var exportedAnyway = map[string]string{
 	"member":        "changes of members at run time need it",
 	"pkg/transport": "TLS needs it",
 
-	"apply Alarms.HealthyWithout":     "an earlier release has exported it",
-	"mvcc/backend Backend.AppendRow":  "an earlier release has exported it",
-	"mvcc/backend Backend.DeleteRows": "an earlier release has exported it",
-	"mvcc Store.Prev":                 "an earlier release has exported it",
-	"pkg/raftcodec AppendMessage":     "an earlier release has exported it",
-	"snapshot Copy":                   "an earlier release has exported it",
-	"snapshot Verify":                 "an earlier release has exported it",
-
 	"api/codec MaxNesting":    "a limit that clients can run into",
 	"api/errs All":            "tests compare every error with the reference",
 	"api/errs Error.WireCode": "tests compare every error with the reference",

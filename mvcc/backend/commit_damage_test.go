@@ -90,7 +90,7 @@ func TestChangedKeyOfBranchIsDamage(t *testing.T) {
 	for _, values := range []bool{false, true} {
 		reader := open(t, b.Path(), Options{ReadOnly: true, ReadValues: values})
 		image := must.Get(reader.Image())(t)
-		if err := image.VerifyWith(t.Context(), Sweep{}); !errors.Is(err, ErrChanged) {
+		if err := image.Verify(t.Context(), Sweep{}); !errors.Is(err, ErrChanged) {
 			t.Errorf("the verification returns %v", err)
 		}
 		must.OK(t, image.Close(), reader.Close())
@@ -104,7 +104,7 @@ func TestChangedKeyOfBranchIsDamage(t *testing.T) {
 	b.DeleteRows(checked([]RowID{first}))
 	must.OK(t, advance(b))
 	image := must.Get(b.Image())(t)
-	must.OK(t, image.VerifyWith(t.Context(), Sweep{}), image.Close())
+	must.OK(t, image.Verify(t.Context(), Sweep{}), image.Close())
 }
 
 // A commit frees the pages that the header of the freelist names.
@@ -140,7 +140,7 @@ func TestOneFailedReadIsNoDamage(t *testing.T) {
 		flip := func() { invert(t, b.Path(), 1, func([]byte) int { return at }) }
 		flip()
 		restore, image := sync.OnceFunc(flip), must.Get(b.Image())(t)
-		err := image.VerifyWith(t.Context(), Sweep{To: to, Progress: func(done, size int64) {
+		err := image.Verify(t.Context(), Sweep{To: to, Progress: func(done, size int64) {
 			if done == size {
 				restore()
 			}

@@ -86,7 +86,7 @@ func fileUses() map[string]fileUse {
 			return write(t, b)
 		}),
 		"verify": ofImage(func(t *testing.T, s *Snapshot) error {
-			if err := s.VerifyWith(t.Context(), Sweep{}); !errors.Is(err, ErrChanged) {
+			if err := s.Verify(t.Context(), Sweep{}); !errors.Is(err, ErrChanged) {
 				return err
 			}
 			return s.backend.Damage()

@@ -122,5 +122,5 @@ func (d *damageRecord) confirm(ctx context.Context, damage error) error {
 		return err
 	}
 	defer func() { _ = image.Close() }() // only read
-	return cmp.Or(image.VerifyWith(ctx, paused(ctx)), failedOnce(damage))
+	return cmp.Or(image.Verify(ctx, paused(ctx)), failedOnce(damage))
 }

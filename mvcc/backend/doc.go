@@ -159,7 +159,7 @@
 // own pages are damaged, if a check of all pages fails, or if nothing tells which rows are right.
 //
 // If a key of a branch has changed but is still in order, the file can be read, but a commit would corrupt it. So it
-// opens only read-only, [Snapshot.VerifyWith] reports it, and [AcceptContents] writes it again (mend.go).
+// opens only read-only, [Snapshot.Verify] reports it, and [AcceptContents] writes it again (mend.go).
 //
 // The first start of a member with a file of release 0.5 has no seal. It checks the small buckets by the sum, and
 // trusts BucketMeta except for the position.

@@ -180,7 +180,7 @@ func TestFlipBetweenVerificationAndWrite(t *testing.T) {
 	f := newFaultyFile(t, 100<<10, 10_000)
 	for place, at := range f.places {
 		s := must.Get(f.b.Snapshot())(t)
-		must.OK(t, s.VerifyWith(t.Context(), Sweep{}))
+		must.OK(t, s.Verify(t.Context(), Sweep{}))
 		f.flip(t, at)
 		if n, err := s.WriteTo(io.Discard); !errors.Is(err, ErrChanged) || n == s.Size() {
 			t.Errorf("%s: %d bytes were written: %v", place, n, err)

@@ -62,7 +62,7 @@ type Options struct {
 	OnRow func(key, row []byte)
 	// Sweep contains the hooks of that sweep.
 	Sweep Sweep
-	// ReadValues makes that sweep compute the checksum of the contents. [Snapshot.VerifyWith] of a ReadOnly file then
+	// ReadValues makes that sweep compute the checksum of the contents. [Snapshot.Verify] of a ReadOnly file then
 	// reads nothing.
 	ReadValues bool
 	// TablesOnly, with ReadOnly, neither checks nor reads BucketKey. The caller must not read any row. Open

@@ -125,7 +125,7 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 		sameFreePages(t, b)
 		s, err := b.Snapshot()
 		must.OK(r, err)
-		must.OK(r, errors.Join(s.VerifyWith(t.Context(), Sweep{}), s.Close()))
+		must.OK(r, errors.Join(s.Verify(t.Context(), Sweep{}), s.Close()))
 	})
 }
 
@@ -231,7 +231,7 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 		"defrag": func(b *Backend) error { return b.Defragment(t.Context(), Sweep{}) },
 		"remove": func(b *Backend) error { b.DeleteRows([]CheckedRow{{Revision: rev(10)}}); return advance(b) },
 		"verify": func(b *Backend) error {
-			return withImage(b, func(s *Snapshot) error { return s.VerifyWith(t.Context(), Sweep{}) })
+			return withImage(b, func(s *Snapshot) error { return s.Verify(t.Context(), Sweep{}) })
 		},
 		"send": func(b *Backend) error {
 			return withImage(b, func(s *Snapshot) error { _, err := s.WriteTo(io.Discard); return err })

@@ -88,7 +88,7 @@ func TestVerificationFindsRenamedEmptyBucket(t *testing.T) {
 	must.OK(t, b.Commit(Position{Index: 1, Term: 1}, true))
 	verify := func() error {
 		image := must.Get(b.Image())(t)
-		return errors.Join(image.VerifyWith(t.Context(), Sweep{}), image.Close())
+		return errors.Join(image.Verify(t.Context(), Sweep{}), image.Close())
 	}
 	must.OK(t, verify())
 	f := must.Get(os.OpenFile(path, os.O_WRONLY, 0))(t)

@@ -94,7 +94,7 @@ func (s *Snapshot) Size() int64 { return s.tx.Size() }
 // StorageVersion returns the version of the file's layout, or "" if it has none.
 func (s *Snapshot) StorageVersion() string { return s.version }
 
-// VerifyOnWrite makes WriteTo verify the image in the same pass, as [Snapshot.VerifyWith] does. WriteTo sets
+// VerifyOnWrite makes WriteTo verify the image in the same pass, as [Snapshot.Verify] does. WriteTo sets
 // hooks.To. It calls judge with nil, or with an error that wraps [ErrChanged], before it writes the last bytes. If
 // judge returns an error, WriteTo ends with that error. Otherwise it writes the rest, also of damaged data.
 //

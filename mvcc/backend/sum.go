@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
-// ErrChanged is wrapped by the error of [Snapshot.VerifyWith] for a file with other contents than were written to it.
+// ErrChanged is wrapped by the error of [Snapshot.Verify] for a file with other contents than were written to it.
 var ErrChanged = errors.New("the data on the disk have changed since they were written")
 
 // contentSum is a checksum of the contents of all buckets except meta. It does not depend on the order in
@@ -118,12 +118,12 @@ func sumIn(meta func(key string) []byte) (s contentSum, ok bool) {
 	return contentSum(binary.BigEndian.Uint64(v[16:])), true
 }
 
-// VerifyWith reads all data of the image, and checks its pages. It returns an error that wraps [ErrChanged] if they
+// Verify reads all data of the image, and checks its pages. It returns an error that wraps [ErrChanged] if they
 // are not what was written, and sets [Backend.Damage]. If they are, it clears damage that was known before the image.
 // A file that was last written by another program has no checksum, and is correct.
 //
 // The file may change afterwards. So once an image has passed, [Snapshot.WriteTo] verifies what it writes.
-func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
+func (s *Snapshot) Verify(ctx context.Context, hooks Sweep) error {
 	_, err := s.verify(ctx, hooks)
 	if err == nil && s.onWrite == nil {
 		s.VerifyOnWrite(context.WithoutCancel(ctx), Sweep{}, func(damage error) error { return damage })
@@ -131,7 +131,7 @@ func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
 	return err
 }
 
-// verify does the work of VerifyWith. If the image has passed a check, rest has the bytes that hooks.To has not got.
+// verify does the work of Verify. If the image has passed a check, rest has the bytes that hooks.To has not got.
 func (s *Snapshot) verify(ctx context.Context, hooks Sweep) (rest []byte, err error) {
 	if !s.summed && s.opened.wrongStart == nil {
 		return nil, nil
@@ -219,7 +219,7 @@ func (s *Snapshot) checkBuckets() error {
 	return nil
 }
 
-// Image is like Snapshot, but does not call OnSnapshot. It is for [Snapshot.VerifyWith].
+// Image is like Snapshot, but does not call OnSnapshot. It is for [Snapshot.Verify].
 func (b *Backend) Image() (*Snapshot, error) {
 	s, err := b.Snapshot()
 	if err == nil {

@@ -19,7 +19,7 @@ func verified(t *testing.T, b *Backend) error {
 		t.Fatal(err)
 	}
 	defer s.Close() // it was only read, so an error loses nothing
-	return s.VerifyWith(t.Context(), Sweep{})
+	return s.Verify(t.Context(), Sweep{})
 }
 
 // The checksum in the file fits its contents after any changes, removals, defragmentations and restarts. It is

@@ -223,9 +223,9 @@ func TestSweepHooks(t *testing.T) {
 	closed, to := io.Pipe()
 	must.OK(t, closed.CloseWithError(stop))
 	for name, err := range map[string]error{
-		"pace":    s.VerifyWith(t.Context(), Sweep{Pace: func(int) error { return stop }}),
-		"writer":  s.VerifyWith(t.Context(), Sweep{To: to}),
-		"context": s.VerifyWith(ctx, Sweep{Progress: func(_, _ int64) { cancel(stop) }}),
+		"pace":    s.Verify(t.Context(), Sweep{Pace: func(int) error { return stop }}),
+		"writer":  s.Verify(t.Context(), Sweep{To: to}),
+		"context": s.Verify(ctx, Sweep{Progress: func(_, _ int64) { cancel(stop) }}),
 	} {
 		if !errors.Is(err, stop) || errors.Is(err, ErrChanged) {
 			t.Errorf("%s: %v", name, err)

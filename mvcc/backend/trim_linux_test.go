@@ -116,7 +116,7 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 		must.OK(r, advance(b))
 		s, err := b.Snapshot()
 		must.OK(r, err)
-		must.OK(r, errors.Join(s.VerifyWith(t.Context(), Sweep{}), s.Close(), b.Close())) // compares the rows with their checksum
+		must.OK(r, errors.Join(s.Verify(t.Context(), Sweep{}), s.Close(), b.Close())) // compares the rows with their checksum
 		b = open(t, path, Options{NoSync: true})
 	})
 }

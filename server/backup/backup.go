@@ -297,7 +297,7 @@ func (s *saver) write(ctx context.Context, path string, image io.WriterTo) error
 			_, err := io.CopyBuffer(to, input{op, r}, make([]byte, copyBuffer))
 			return err
 		}, func(temp string) error {
-			return snapshot.VerifyContext(op.ctx, temp, func(_, _ int64) { op.progress() })
+			return snapshot.Verify(op.ctx, temp, func(_, _ int64) { op.progress() })
 		})
 	})
 }

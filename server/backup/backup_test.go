@@ -104,7 +104,7 @@ func TestSchedule(t *testing.T) {
 			t.Errorf("the last success was at %v", got)
 		}
 	})
-	if err := snapshot.Verify(filepath.Join(dir, "m1-c1-20000101T040000Z-42.db"), nil); err != nil {
+	if err := snapshot.Verify(t.Context(), filepath.Join(dir, "m1-c1-20000101T040000Z-42.db"), nil); err != nil {
 		t.Error(err)
 	}
 	if valueOf(t, o.Metrics.Bytes) == 0 || valueOf(t, o.Metrics.Failures) != 0 {

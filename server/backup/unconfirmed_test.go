@@ -47,7 +47,7 @@ func TestWithoutQuorum(t *testing.T) {
 				}
 				runFor(t, o, 215*time.Minute)
 				equal(t, names(t, o.Dir), x.want...)
-				if err := snapshot.Verify(filepath.Join(o.Dir, x.want[len(x.want)-1]), nil); err != nil {
+				if err := snapshot.Verify(t.Context(), filepath.Join(o.Dir, x.want[len(x.want)-1]), nil); err != nil {
 					t.Error(err)
 				}
 				if last, n := valueOf(t, o.Metrics.Last), valueOf(t, o.Metrics.Failures); last != float64(begin.Unix()) || n != 16 {

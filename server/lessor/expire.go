@@ -172,7 +172,7 @@ func checkpointRequest(term uint64, cs []lease.Checkpoint) *requestpb.InternalRa
 // ctx ends, the next leader counts the other leases from their last checkpoint, so they live longer.
 func (l *Lessor) Settle(ctx context.Context) { l.settle(ctx, false) }
 
-// SettleImplicit is Settle for a leader that stops without a successor, see [lease.Expirer.SettleImplicit].
+// SettleImplicit is Settle for a leader that stops without a successor, see [lease.Expirer.Settle].
 func (l *Lessor) SettleImplicit(ctx context.Context) { l.settle(ctx, true) }
 
 func (l *Lessor) settle(ctx context.Context, onlyImplicit bool) {
@@ -185,7 +185,7 @@ func (l *Lessor) settle(ctx context.Context, onlyImplicit bool) {
 			}
 		}
 	}
-	l.expirer.SettleWhile(onlyImplicit, func(term uint64, cs []lease.Checkpoint) {
+	l.expirer.Settle(onlyImplicit, func(term uint64, cs []lease.Checkpoint) {
 		if wait, err := l.o.Member.Enqueue(ctx, checkpointRequest(term, cs)); err != nil {
 			failed = err
 		} else {

@@ -180,7 +180,7 @@ func (c *cluster) apply(r *requestpb.InternalRaftRequest) (resp any, err error) 
 	}
 	switch {
 	case r.LeaseGrant != nil:
-		err = note(c.table.Grant(lease.ID(r.LeaseGrant.ID), r.LeaseGrant.TTL))
+		err = note(c.table.Grant(lease.ID(r.LeaseGrant.ID), r.LeaseGrant.TTL, lease.Details{}))
 		resp = &rpcpb.LeaseGrantResponse{ID: r.LeaseGrant.ID, TTL: r.LeaseGrant.TTL}
 	case r.LeaseRevoke != nil:
 		err = note(c.table.Revoke(lease.ID(r.LeaseRevoke.ID)))
@@ -318,7 +318,7 @@ func TestRenewalAfterRevokeWithoutEffect(t *testing.T) {
 			"refused": func() []lease.Change { return nil },
 			"granted again": func() []lease.Change {
 				revoked, err1 := c.table.Revoke(7)
-				granted, err2 := c.table.Grant(7, 60)
+				granted, err2 := c.table.Grant(7, 60, lease.Details{})
 				if err := errors.Join(err1, err2); err != nil {
 					t.Error(err)
 				}
@@ -380,7 +380,7 @@ func TestAnswerWaitsForCommittedEntries(t *testing.T) {
 		go func() {
 			defer close(applied)
 			time.Sleep(maxApplyWait / 2)
-			change, err := c.table.Grant(7, 60)
+			change, err := c.table.Grant(7, 60, lease.Details{})
 			if err != nil {
 				t.Error(err)
 			}
@@ -584,7 +584,7 @@ func TestListsShareMemory(t *testing.T) {
 		c, end := start(t, 1)
 		defer end()
 		for id := range lease.ID(10_000) {
-			if _, err := c.table.Grant(id+1, 60); err != nil {
+			if _, err := c.table.Grant(id+1, 60, lease.Details{}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -177,7 +177,7 @@ func (s *settings) receiveSnapshot(
 	check := func(temp string) error { // etcd sends its data unchecked
 		p.End()
 		checking := terminal.NewProgress(cmd)
-		err := snapshot.CheckProgress(ctx, temp, checking.Update)
+		err := snapshot.Check(ctx, temp, checking.Update)
 		checking.End()
 		if err != nil && ctx.Err() == nil {
 			return accept(err)

@@ -139,7 +139,7 @@ func load(ctx context.Context, a *archive.Archive, b archive.Snapshot, path stri
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
 	}
-	if err := snapshot.CheckProgress(ctx, path, o.progress(checking)); err != nil {
+	if err := snapshot.Check(ctx, path, o.progress(checking)); err != nil {
 		return nil, fmt.Errorf("%s/%s: %w", a.Location, b.Name(), err)
 	}
 	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true}})

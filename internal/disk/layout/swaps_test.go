@@ -135,7 +135,7 @@ func TestRestoredMemberLeavesOnlyListedFiles(t *testing.T) {
 	}))
 	for _, join := range []bool{false, true} {
 		m := newMember(t, t.TempDir())
-		must.Get(snapshot.Restore(snapshot.Restoring{
+		must.Get(snapshot.Restore(t.Context(), snapshot.Restoring{
 			Path:     path,
 			Dir:      m.dir,
 			Name:     m.cfg.Name,

@@ -267,10 +267,10 @@ func (s *Source) openVerified(ctx context.Context, progress func(done, size int6
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(image.VerifyWith(ctx, backend.Sweep{}), image.Close()); err != nil || s.Kind != Snapshot {
+	if err := errors.Join(image.Verify(ctx, backend.Sweep{}), image.Close()); err != nil || s.Kind != Snapshot {
 		return err
 	}
-	if err := snapshot.VerifyContext(ctx, s.data, progress); !errors.Is(err, snapshot.ErrNoChecksum) {
+	if err := snapshot.Verify(ctx, s.data, progress); !errors.Is(err, snapshot.ErrNoChecksum) {
 		return err
 	}
 	return nil

@@ -84,7 +84,7 @@ func (e ending) grant(s fate, r *Report) error {
 	}
 	id := e.unusedID(s.ID)
 	// The stand-in has its whole TTL, because the lost writes may include a renewal.
-	if _, err := e.m.Leases.GrantWith(id, s.TTL, e.m.Leases.Details(s.ID)); err != nil {
+	if _, err := e.m.Leases.Grant(id, s.TTL, e.m.Leases.Details(s.ID)); err != nil {
 		return err
 	}
 	e.standIns[s.ID] = id

@@ -25,10 +25,10 @@ type Snapshot struct{ m *apply.Machine }
 
 // OpenSnapshot verifies the checksum and the data of a snapshot file, and opens it. progress may be nil.
 func OpenSnapshot(ctx context.Context, path string, progress snapshot.Progress) (*Snapshot, error) {
-	if err := snapshot.VerifyContext(ctx, path, progress); err != nil {
+	if err := snapshot.Verify(ctx, path, progress); err != nil {
 		return nil, err
 	}
-	if err := snapshot.Check(ctx, path); err != nil {
+	if err := snapshot.Check(ctx, path, nil); err != nil {
 		return nil, err
 	}
 	return OpenChecked(path)

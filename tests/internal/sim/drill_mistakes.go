@@ -220,7 +220,7 @@ func (d *drill) byRecover(m *member) {
 func (d *drill) byRestore(m *member) {
 	m.set(m.deleteFiles)
 	d.must(os.RemoveAll(m.walDir()))
-	_, err := snapshot.Restore(snapshot.Restoring{
+	_, err := snapshot.Restore(context.Background(), snapshot.Restoring{
 		Path: d.backup(), Dir: datadir.Dir{Root: m.dataDir(m.lives), WAL: m.walDir()},
 		Name: m.name, PeerURLs: []string{m.url}, Cluster: m.name + "=" + m.url, Token: "sim",
 	})

@@ -142,7 +142,7 @@ func (u *innocent) restoreAt(x *installation, b backup, urls []string) {
 	u.announce(x, "is restored from %s, of origin %x at %v; --join %t, archive %t", filepath.Base(b.path), b.origin, b.addresses, x.join, x.archive != nil)
 	join := x.join && u.rng.IntN(2) == 0
 	for _, h := range x.hosts {
-		_, err := snapshot.Restore(snapshot.Restoring{
+		_, err := snapshot.Restore(context.Background(), snapshot.Restoring{
 			Path: b.path, Dir: datadir.Dir{Root: h.dataDir(h.lives), WAL: h.walDir()},
 			Name: h.title, PeerURLs: []string{h.url}, Cluster: x.initialCluster(), Token: "sim", Join: join,
 		})

@@ -140,9 +140,9 @@ func (m *member) restore(file string, rng *rand.Rand) error {
 		Path: file, Dir: datadir.Dir{Root: m.dataDir(m.lives), WAL: m.walDir(), FS: vfs.WithFaults(vfs.OS(), plan)},
 		Name: m.name, PeerURLs: []string{m.url}, Cluster: m.c.initial, Token: "sim",
 	}
-	made, err := snapshot.Restore(r)
+	made, err := snapshot.Restore(context.Background(), r)
 	if errors.Is(err, errPowerOff) {
-		made, err = snapshot.Restore(r)
+		made, err = snapshot.Restore(context.Background(), r)
 	}
 	m.id = uint64(made.Self)
 	return errors.Join(err, m.moveDisk(vfs.OS(), m.mem))

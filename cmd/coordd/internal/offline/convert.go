@@ -165,7 +165,7 @@ func copySource(cmd *cobra.Command, from []datadir.Dir, path string) error {
 	err := Unpacked(cmd, from[0].Root, func(plain string) error {
 		p := terminal.NewProgress(cmd)
 		defer p.End()
-		return exit.OrInterrupted(cmd.Context(), snapshot.CopyContext(cmd.Context(), path, plain, p.Update))
+		return exit.OrInterrupted(cmd.Context(), snapshot.Copy(cmd.Context(), path, plain, p.Update))
 	})
 	if errors.Is(err, snapshot.ErrNoChecksum) {
 		return exit.Errorf(exit.Failed, "%w; for a data file, name its data directory", err)

@@ -144,7 +144,7 @@ func NewSnapshotVerify(s *Settings) *cobra.Command {
 	s.RegisterLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, file, plain string) error {
 		p := terminal.NewProgress(cmd)
-		err := snapshot.VerifyContext(cmd.Context(), plain, p.Update)
+		err := snapshot.Verify(cmd.Context(), plain, p.Update)
 		p.End()
 		if err != nil {
 			return exit.OrInterrupted(cmd.Context(), exit.OfFile(err))
@@ -325,7 +325,7 @@ func restore(cmd *cobra.Command, force bool, r snapshot.Restoring) (made datadir
 				WarnOfDamage(cmd, damage)
 			}
 		}
-		made, err = snapshot.RestoreContext(cmd.Context(), r)
+		made, err = snapshot.Restore(cmd.Context(), r)
 		return exit.OrInterrupted(cmd.Context(), restoreError(err))
 	})
 	return made, err

@@ -79,7 +79,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	}
 }
 
-// Scrub verifies a data file now. Its errors are those of [backend.Snapshot.VerifyWith].
+// Scrub verifies a data file now. Its errors are those of [backend.Snapshot.Verify].
 func (s *Scrubber) Scrub(ctx context.Context, file applyloop.File) error {
 	if err := file.CheckLeaves(file.Background(ctx)); err != nil { // Image would check without pauses
 		return err
@@ -89,5 +89,5 @@ func (s *Scrubber) Scrub(ctx context.Context, file applyloop.File) error {
 		return err
 	}
 	defer func() { _ = image.Close() }() // only read
-	return image.VerifyWith(ctx, backend.Sweep{Pace: s.Pacer.Hook(ctx)})
+	return image.Verify(ctx, backend.Sweep{Pace: s.Pacer.Hook(ctx)})
 }
