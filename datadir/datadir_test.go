@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -16,9 +16,9 @@ func TestMakeAfterKill(t *testing.T) {
 	const dir = "/disk/coordd/logs/wal"
 	killed := errors.New("killed")
 	for after := range 20 {
-		mem, plan := vfs.NewMem(), new(vfs.Plan)
-		hits := plan.Add(vfs.Fault{Op: vfs.OpAny, After: after, Err: killed})
-		d := datadir.Dir{Root: t.TempDir(), WAL: dir, FS: vfs.WithFaults(mem, plan)}
+		mem, plan := simfs.NewMem(), new(simfs.Plan)
+		hits := plan.Add(simfs.Fault{Op: simfs.OpAny, After: after, Err: killed})
+		d := datadir.Dir{Root: t.TempDir(), WAL: dir, FS: simfs.WithFaults(mem, plan)}
 		if err := d.Make(); err != nil && !errors.Is(err, killed) {
 			t.Fatal(err)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -157,10 +158,10 @@ func TestRestore(t *testing.T) {
 func TestRestoreCutShort(t *testing.T) {
 	from := source(t)
 	for after := range 40 {
-		plan := new(vfs.Plan)
-		hits := plan.Add(vfs.Fault{Op: vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
+		plan := new(simfs.Plan)
+		hits := plan.Add(simfs.Fault{Op: simfs.OpCreate | simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir | simfs.OpRename | simfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
 		parent := filepath.Join(t.TempDir(), "new")
-		d := datadir.Dir{Root: filepath.Join(parent, "data"), WAL: t.TempDir(), FS: vfs.WithFaults(vfs.OS(), plan)}
+		d := datadir.Dir{Root: filepath.Join(parent, "data"), WAL: t.TempDir(), FS: simfs.WithFaults(vfs.OS(), plan)}
 		found := filepath.Join(d.WAL, "lost+found")
 		if err := os.Mkdir(found, 0o700); err != nil {
 			t.Fatal(err)
@@ -286,9 +287,9 @@ func TestReplaceCutShort(t *testing.T) {
 	}
 	describe := func(string) (datadir.New, error) { return founder(t, "b", from), nil }
 	for after := range 40 {
-		plan := new(vfs.Plan)
-		hits := plan.Add(vfs.Fault{Op: vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
-		d.FS = vfs.WithFaults(vfs.OS(), plan)
+		plan := new(simfs.Plan)
+		hits := plan.Add(simfs.Fault{Op: simfs.OpCreate | simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir | simfs.OpRename | simfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
+		d.FS = simfs.WithFaults(vfs.OS(), plan)
 		err := d.Replace(describe, datadir.Options{})
 		if hits() == 0 {
 			if after < 3 || err != nil || memberIn(t, d.Member()) != founder(t, "b", from).Self || memberIn(t, d.Old()) != founder(t, "a", from).Self {

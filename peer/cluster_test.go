@@ -18,9 +18,9 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/wal"
 )
@@ -75,7 +75,7 @@ func (service) Join(context.Context, *peerpb.JoinRequest) (*peerpb.JoinResponse,
 func start(t *testing.T, id uint64, st raftnode.Start) *node {
 	t.Helper()
 	n := &node{t: t, index: st.Applied, term: 1, conf: st.ConfState, files: map[uint64][]byte{}}
-	log, err := wal.Create(vfs.NewMem(), "/wal", wal.Metadata{MemberID: id, ClusterID: 9}, wal.Options{})
+	log, err := wal.Create(simfs.NewMem(), "/wal", wal.Metadata{MemberID: id, ClusterID: 9}, wal.Options{})
 	must.OK(t, err)
 	if st.Index > 0 {
 		must.OK(t, log.Reset(wal.Position{Index: st.Index, Term: st.Term}, st.HardState))

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // A follower acknowledges an entry only when it is on its disk.
@@ -30,7 +30,7 @@ func TestAcknowledgementWaitsForTheDisk(t *testing.T) {
 				}
 			}
 		})
-		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { <-disk }})
+		m.plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(simfs.Op, string) { <-disk }})
 		c.propose(lead, "b")
 		time.Sleep(3 * testTick)
 		if acknowledged.Load() {

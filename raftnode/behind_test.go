@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // A follower returns without entries that the leader counts as stored there. It catches up, also if its log has
@@ -26,7 +26,7 @@ func TestOldCopyCatchesUp(t *testing.T) {
 			must.OK(t, m.stop())
 
 			start := Bootstrap([]uint64{1, 2, 3})
-			m.mem = vfs.NewMem()
+			m.mem = simfs.NewMem()
 			m.create(start)
 			for i := range tail {
 				start.Entries = append(start.Entries, &raftpb.Entry{Index: new(start.Index + 1 + i), Term: &start.Term, Data: []byte("uncommitted")})

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -23,7 +23,7 @@ func BenchmarkPropose(b *testing.B) {
 	reached, leads := make(chan struct{}, 1), make(chan struct{})
 	for _, id := range ids {
 		start := Bootstrap(ids)
-		fs := vfs.NewMem()
+		fs := simfs.NewMem()
 		log, err := wal.Create(fs, "/wal", wal.Metadata{MemberID: id, ClusterID: 1}, wal.Options{UnsafeNoSync: true})
 		if err != nil {
 			b.Fatal(err)

@@ -12,8 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testseed"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "run TestChaos with this seed only")
@@ -71,12 +71,12 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	})
 	x.slow = seed%2 == 1
 	if x.slow {
-		x.slowDisk = func(vfs.Op, string) { time.Sleep(x.flushTime()) }
+		x.slowDisk = func(simfs.Op, string) { time.Sleep(x.flushTime()) }
 	}
 	for _, m := range x.members {
 		x.hook(m)
 		if x.slow {
-			m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: x.slowDisk})
+			m.plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: x.slowDisk})
 		}
 	}
 	return x

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/raftcodec"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -45,10 +45,10 @@ type member struct {
 	stopped chan error // gives Run's result once
 
 	mu      sync.Mutex
-	mem     *vfs.Mem
-	plan    *vfs.Plan // faults of the present run
-	now     image     // applied
-	durable image     // what a restart finds
+	mem     *simfs.Mem
+	plan    *simfs.Plan // faults of the present run
+	now     image       // applied
+	durable image       // what a restart finds
 	files   map[uint64]image
 	leaders []Status // as told by OnLeader
 	reads   map[uint64]uint64
@@ -75,7 +75,7 @@ type cluster struct {
 	catchUp      uint64
 	sent         map[raftpb.MessageType]int
 	observe      func(m *raftpb.Message)
-	slowDisk     func(vfs.Op, string)     // if set, called at each flush of restarted members
+	slowDisk     func(simfs.Op, string)   // if set, called at each flush of restarted members
 	snapshotTime time.Duration            // that sending a file takes
 	maxApplying  uint64                   // Config.MaxApplyingBytes of restarted members
 	saveEach     uint64                   // a machine becomes durable every so many entries
@@ -103,14 +103,14 @@ func newTunedCluster(t *testing.T, tune func(*Config), voters ...uint64) *cluste
 }
 
 func (c *cluster) add(id uint64) *member {
-	m := &member{id: id, c: c, mem: vfs.NewMem(), plan: &vfs.Plan{}, files: map[uint64]image{}, reads: map[uint64]uint64{}}
+	m := &member{id: id, c: c, mem: simfs.NewMem(), plan: &simfs.Plan{}, files: map[uint64]image{}, reads: map[uint64]uint64{}}
 	c.members[id] = m
 	return m
 }
 
 // create creates the WAL of a new member.
 func (m *member) create(start Start) {
-	fs := vfs.WithFaults(m.mem, m.plan)
+	fs := simfs.WithFaults(m.mem, m.plan)
 	must.OK(m.c.t, fs.MkdirAll("/data"))
 	must.OK(m.c.t, fs.SyncDir("/"))
 	log, err := wal.Create(fs, "/data/wal", wal.Metadata{MemberID: m.id, ClusterID: 1}, wal.Options{SegmentBytes: 64 << 10})
@@ -281,11 +281,11 @@ func (m *member) crash(r *rand.Rand) {
 
 // restart starts a stopped member with its disk.
 func (m *member) restart() {
-	m.plan = &vfs.Plan{}
+	m.plan = &simfs.Plan{}
 	if m.c.slowDisk != nil {
-		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: m.c.slowDisk})
+		m.plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: m.c.slowDisk})
 	}
-	log, rec, err := wal.Open(vfs.WithFaults(m.mem, m.plan), "/data/wal", wal.Options{SegmentBytes: 64 << 10})
+	log, rec, err := wal.Open(simfs.WithFaults(m.mem, m.plan), "/data/wal", wal.Options{SegmentBytes: 64 << 10})
 	must.OK(m.c.t, err)
 	m.log = log
 	m.mu.Lock()

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -21,7 +21,7 @@ type follower struct {
 
 func newFollower(t *testing.T) follower {
 	start := Bootstrap([]uint64{1, 2, 3})
-	log, err := wal.Create(vfs.NewMem(), "/wal", wal.Metadata{MemberID: 2, ClusterID: 1}, wal.Options{SegmentBytes: 64 << 10})
+	log, err := wal.Create(simfs.NewMem(), "/wal", wal.Metadata{MemberID: 2, ClusterID: 1}, wal.Options{SegmentBytes: 64 << 10})
 	must.OK(t, err)
 	t.Cleanup(func() { must.OK(t, log.Close()) })
 	must.OK(t, log.Reset(wal.Position{Index: start.Index, Term: start.Term}, start.HardState))

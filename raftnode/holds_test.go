@@ -18,7 +18,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 func constant(n int64) func() int64 { return func() int64 { return n } }
@@ -154,7 +154,7 @@ func TestMemberThatWasDownGetsEntriesFromDisk(t *testing.T) {
 func TestNewLeaderContinuesCatchUp(t *testing.T) {
 	holdTest(t, func(t *testing.T, h *holding) {
 		h.write(50)
-		h.lead.plan.Add(vfs.Fault{Op: vfs.OpRead, Hook: func(vfs.Op, string) { time.Sleep(5 * testTick) }})
+		h.lead.plan.Add(simfs.Fault{Op: simfs.OpRead, Hook: func(simfs.Op, string) { time.Sleep(5 * testTick) }})
 		h.late.restart()
 		h.eventually("half of the entries", func() bool { return len(h.late.state().data) > 20 })
 		old := h.lead
@@ -298,7 +298,7 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 		if f, memory := h.follower(), h.lead.logBytes(); !f.Receiving || f.Again || memory > 64<<10 {
 			t.Errorf("the leader reports %+v, and has %d bytes in memory", f, memory)
 		}
-		h.lead.plan.Add(vfs.Fault{Op: vfs.OpRead, Hook: func(vfs.Op, string) { time.Sleep(5 * testTick) }})
+		h.lead.plan.Add(simfs.Fault{Op: simfs.OpRead, Hook: func(simfs.Op, string) { time.Sleep(5 * testTick) }})
 		for h.follower().Source != FromMemory {
 			h.write(1)
 		}
@@ -331,14 +331,14 @@ func TestUnreadableSegmentCostsOnlyASnapshot(t *testing.T) {
 				var reads atomic.Int32
 				mended := make(chan struct{})
 				defer close(mended)
-				fault := vfs.Fault{Op: vfs.OpRead, Path: "*4.held"}
+				fault := simfs.Fault{Op: simfs.OpRead, Path: "*4.held"}
 				switch name {
 				case "damaged":
 					fault.FlipBits = []int64{8 * 5000}
 				case "error":
 					fault.Err = syscall.EIO
 				case "hangs":
-					fault.Path, fault.Hook = "*[4-9].held", func(vfs.Op, string) { reads.Add(1); <-mended }
+					fault.Path, fault.Hook = "*[4-9].held", func(simfs.Op, string) { reads.Add(1); <-mended }
 				}
 				h.lead.plan.Add(fault)
 				term := h.lead.node.Status().Term
@@ -418,8 +418,8 @@ func TestEntriesFromDiskFlowFast(t *testing.T) {
 			h.propose(h.lead, fmt.Sprint(i, strings.Repeat("x", 1<<20)))
 		}
 		h.write(5)
-		h.slowDisk = func(vfs.Op, string) { time.Sleep(10 * time.Millisecond) }
-		h.lead.plan.Add(vfs.Fault{Op: vfs.OpRead, Hook: h.slowDisk})
+		h.slowDisk = func(simfs.Op, string) { time.Sleep(10 * time.Millisecond) }
+		h.lead.plan.Add(simfs.Fault{Op: simfs.OpRead, Hook: h.slowDisk})
 		h.late.restart()
 		begin := time.Now()
 		h.same()
@@ -514,7 +514,7 @@ func TestFailureDoesNotWaitForTheReview(t *testing.T) {
 		hang.Store(true)
 		m.node.review <- struct{}{}
 		synctest.Wait()
-		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO})
+		m.plan.Add(simfs.Fault{Op: simfs.OpSync, Err: syscall.EIO})
 		must.OK(t, m.node.Propose(&Proposal{Data: []byte("a")}))
 		synctest.Wait()
 		if !failed.Load() || len(m.stopped) > 0 {

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // A sole voter becomes the leader without waiting for an election timeout.
@@ -48,7 +48,7 @@ func TestSingleDurableBeforeApply(t *testing.T) {
 		c.propose(m, "before")
 		bad := errors.New("the disk is on fire")
 		flushing, goOn := make(chan struct{}), make(chan struct{})
-		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Err: bad, Hook: func(vfs.Op, string) { close(flushing); <-goOn }, Times: 1})
+		m.plan.Add(simfs.Fault{Op: simfs.OpSync, Err: bad, Hook: func(simfs.Op, string) { close(flushing); <-goOn }, Times: 1})
 		must.OK(t, m.node.Propose(&Proposal{Data: []byte("lost")}))
 		<-flushing
 		time.Sleep(10 * testSecond)
@@ -102,7 +102,7 @@ func TestFollowerAnswersAfterDisk(t *testing.T) {
 		c.same()
 		index := lead.state().index + 1
 		goOn := make(chan struct{})
-		slow.plan.Add(vfs.Fault{Op: vfs.OpSync, Times: 1, Hook: func(vfs.Op, string) { <-goOn }})
+		slow.plan.Add(simfs.Fault{Op: simfs.OpSync, Times: 1, Hook: func(simfs.Op, string) { <-goOn }})
 		early := 0
 		released := false
 		c.set(func() {
@@ -136,7 +136,7 @@ func TestLeaderSendsBeforeDisk(t *testing.T) {
 		c.propose(lead, "a")
 		c.same()
 		flushing, goOn := make(chan struct{}), make(chan struct{})
-		lead.plan.Add(vfs.Fault{Op: vfs.OpSync, Times: 1, Hook: func(vfs.Op, string) { close(flushing); <-goOn }})
+		lead.plan.Add(simfs.Fault{Op: simfs.OpSync, Times: 1, Hook: func(simfs.Op, string) { close(flushing); <-goOn }})
 		sent := 0
 		c.set(func() {
 			c.observe = func(m *raftpb.Message) {
@@ -172,7 +172,7 @@ func TestFsyncFailureEndsOneMember(t *testing.T) {
 		lead := c.leader()
 		c.propose(lead, "a")
 		bad := errors.New("no more sectors")
-		lead.plan.Add(vfs.Fault{Op: vfs.OpSync, Err: bad})
+		lead.plan.Add(simfs.Fault{Op: simfs.OpSync, Err: bad})
 		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
 		err := <-lead.stopped
 		if !errors.Is(err, bad) || !strings.Contains(err.Error(), "write-ahead log") {

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // The contract of raft.Storage demands at least one entry, but memlog.Entries returns none while the disk is read.
@@ -21,7 +21,7 @@ func TestRaftAcceptsEmptyAnswerFromEntries(t *testing.T) {
 				disk := make(chan struct{})
 				finishReads := sync.OnceFunc(func() { close(disk) })
 				defer finishReads()
-				h.lead.plan.Add(vfs.Fault{Op: vfs.OpRead, Path: slow, Hook: func(vfs.Op, string) { <-disk }})
+				h.lead.plan.Add(simfs.Fault{Op: simfs.OpRead, Path: slow, Hook: func(simfs.Op, string) { <-disk }})
 				term := h.lead.node.Status().Term
 
 				h.late.restart()

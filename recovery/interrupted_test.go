@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -57,13 +58,13 @@ func TestKilledAtAnyStep(t *testing.T) {
 	d := stopped(t, founding(t, "m1").Self, 1, put(t, 2, "precious"))
 	states := t.TempDir()
 	n := 0
-	plan := &vfs.Plan{}
-	plan.Add(vfs.Fault{Op: vfs.OpLock | vfs.OpCreate | vfs.OpRename | vfs.OpSyncDir, Hook: func(vfs.Op, string) {
+	plan := &simfs.Plan{}
+	plan.Add(simfs.Fault{Op: simfs.OpLock | simfs.OpCreate | simfs.OpRename | simfs.OpSyncDir, Hook: func(simfs.Op, string) {
 		copyTree(t, d.Root, filepath.Join(states, strconv.Itoa(n)))
 		n++
 	}})
 	recovering := d
-	recovering.FS = vfs.WithFaults(vfs.OS(), plan)
+	recovering.FS = simfs.WithFaults(vfs.OS(), plan)
 	if _, _, err := (&Recovery{To: recovering}).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // The power fails at each change of a file during an automatic rejoin. The next start completes it, although the flags
@@ -24,7 +24,7 @@ func TestPowerCutDuringAutoRejoin(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		c.cfgs[0].FS, c.cfgs[0].SegmentBytes = disk, 64<<10
 		c.foundAlone()()
 		c.write(0, "k")
@@ -32,11 +32,11 @@ func TestPowerCutDuringAutoRejoin(t *testing.T) {
 		for step, cut := 0, true; cut; step++ {
 			old, before := c.retire(0)
 			c.harmData(0)
-			plan, after := new(vfs.Plan), disk
-			const changes = vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpRemove
-			plan.Add(vfs.Fault{Op: changes, After: step, Times: 1, Hook: func(vfs.Op, string) { after = disk.Crash(nil) }})
-			plan.Add(vfs.Fault{Op: changes, After: step, Err: syscall.EROFS})
-			c.cfgs[0].FS = vfs.WithFaults(disk, plan)
+			plan, after := new(simfs.Plan), disk
+			const changes = simfs.OpCreate | simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir | simfs.OpRename | simfs.OpRemove
+			plan.Add(simfs.Fault{Op: changes, After: step, Times: 1, Hook: func(simfs.Op, string) { after = disk.Crash(nil) }})
+			plan.Add(simfs.Fault{Op: changes, After: step, Err: syscall.EROFS})
+			c.cfgs[0].FS = simfs.WithFaults(disk, plan)
 			c.listen(0)
 			n, err := c.open(0)
 			if cut = err != nil; !cut {

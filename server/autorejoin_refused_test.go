@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -31,9 +32,9 @@ func TestNoAutoRejoin(t *testing.T) {
 	t.Parallel()
 	failReads := func(err error) func(c *cluster) {
 		return func(c *cluster) {
-			plan := new(vfs.Plan)
-			plan.Add(vfs.Fault{Op: vfs.OpOpen, Path: "*.wal", Err: err})
-			c.cfgs[2].FS = vfs.WithFaults(vfs.OS(), plan)
+			plan := new(simfs.Plan)
+			plan.Add(simfs.Fault{Op: simfs.OpOpen, Path: "*.wal", Err: err})
+			c.cfgs[2].FS = simfs.WithFaults(vfs.OS(), plan)
 		}
 	}
 	for name, x := range map[string]struct {
@@ -198,13 +199,13 @@ func TestHarmlessFaults(t *testing.T) {
 			}
 			c.stop(2)
 		}
-		for _, fault := range []vfs.Fault{
+		for _, fault := range []simfs.Fault{
 			{Path: "*.wal", Err: syscall.EIO}, {Path: "*.wal", FlipBits: []int64{200}}, {Path: "standing", FlipBits: []int64{200}},
 		} {
-			plan := new(vfs.Plan)
-			fault.Op, fault.Times = vfs.OpRead, 1
+			plan := new(simfs.Plan)
+			fault.Op, fault.Times = simfs.OpRead, 1
 			hits := plan.Add(fault)
-			c.cfgs[2].FS = vfs.WithFaults(vfs.OS(), plan)
+			c.cfgs[2].FS = simfs.WithFaults(vfs.OS(), plan)
 			if restart(fmt.Sprint(fault)); hits() != 1 {
 				t.Errorf("%v has not happened", fault)
 			}

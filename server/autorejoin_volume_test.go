@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -72,11 +73,11 @@ func TestVolumeComesAndGoes(t *testing.T) {
 func TestVolumeAppearsDuringAutoRejoin(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
-	interrupt := func(op vfs.Op, path string, after int) func(c *cluster) {
+	interrupt := func(op simfs.Op, path string, after int) func(c *cluster) {
 		return func(c *cluster) {
-			plan, cfg := new(vfs.Plan), &c.cfgs[2]
-			plan.Add(vfs.Fault{Op: op, Path: path, After: after, Err: syscall.EROFS})
-			cfg.FS = vfs.WithFaults(vfs.OS(), plan)
+			plan, cfg := new(simfs.Plan), &c.cfgs[2]
+			plan.Add(simfs.Fault{Op: op, Path: path, After: after, Err: syscall.EROFS})
+			cfg.FS = simfs.WithFaults(vfs.OS(), plan)
 			c.listen(2)
 			if _, err := c.open(2); err == nil || !strings.Contains(err.Error(), syscall.EROFS.Error()) {
 				c.t.Fatalf("the return was not interrupted: %v", err)
@@ -85,10 +86,10 @@ func TestVolumeAppearsDuringAutoRejoin(t *testing.T) {
 		}
 	}
 	for name, begin := range map[string]func(c *cluster){
-		"admission not stored": interrupt(vfs.OpCreate, "returning.tmp", 1),
-		"renaming not stored":  interrupt(vfs.OpCreate, "returning.tmp", 2),
-		"no new WAL":           interrupt(vfs.OpCreate, "pair", 0),
-		"return not recorded":  interrupt(vfs.OpCreate, "returned.tmp", 0),
+		"admission not stored": interrupt(simfs.OpCreate, "returning.tmp", 1),
+		"renaming not stored":  interrupt(simfs.OpCreate, "returning.tmp", 2),
+		"no new WAL":           interrupt(simfs.OpCreate, "pair", 0),
+		"return not recorded":  interrupt(simfs.OpCreate, "returned.tmp", 0),
 		"not caught up":        func(c *cluster) { c.admit(2) },
 		"pair is damaged": func(c *cluster) {
 			c.ready(c.start(2))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
@@ -35,9 +36,9 @@ func TestFoundingCutShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for after := range 40 {
 			c := newCluster(t, 1)
-			plan := new(vfs.Plan)
-			hits := plan.Add(vfs.Fault{Op: vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
-			c.cfgs[0].FS = vfs.WithFaults(vfs.OS(), plan)
+			plan := new(simfs.Plan)
+			hits := plan.Add(simfs.Fault{Op: simfs.OpCreate | simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir | simfs.OpRename | simfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
+			c.cfgs[0].FS = simfs.WithFaults(vfs.OS(), plan)
 			n, err := Open(t.Context(), c.cfgs[0])
 			if err == nil { // far enough; it may still fail later
 				n.Close()
@@ -67,7 +68,7 @@ func TestFoundingSurvivesPowerCut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		c.cfgs[0].FS = disk
 		c.ready(c.start(0))
 		put(t, c.nodes[0], "k", "v")
@@ -83,12 +84,12 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		plan := new(vfs.Plan)
-		c.cfgs[0].FS = vfs.WithFaults(vfs.OS(), plan)
+		plan := new(simfs.Plan)
+		c.cfgs[0].FS = simfs.WithFaults(vfs.OS(), plan)
 		c.run()
 		n := c.nodes[0]
 		rev := put(t, n, "k", "acknowledged")
-		plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO})
+		plan.Add(simfs.Fault{Op: simfs.OpSync, Err: syscall.EIO})
 		if _, err := n.Put(within(t, testWait), putRequest("k", "lost")); err == nil {
 			t.Error("a write was acknowledged that is not on disk")
 		}

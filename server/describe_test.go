@@ -28,6 +28,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/peer"
@@ -121,15 +122,15 @@ func TestDescribeHangingDisk(t *testing.T) {
 func TestDescribeSlowDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, plan := newCluster(t, 1), &vfs.Plan{}
+		c, plan := newCluster(t, 1), &simfs.Plan{}
 		var slow atomic.Bool
 		dir := c.cfgs[0].DataDir
-		plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(_ vfs.Op, path string) {
+		plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(_ simfs.Op, path string) {
 			if slow.Load() && strings.HasPrefix(path, dir) {
 				<-time.After(150 * time.Millisecond)
 			}
 		}})
-		c.cfgs[0].FS, c.cfgs[0].tuning.sample = vfs.WithFaults(vfs.OS(), plan), time.Hour
+		c.cfgs[0].FS, c.cfgs[0].tuning.sample = simfs.WithFaults(vfs.OS(), plan), time.Hour
 		afterWrites := func(n *Node) []doctor.Finding {
 			first := n.sample()
 			for range 5 {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -160,10 +161,10 @@ func TestForceCutShort(t *testing.T) {
 			if err := os.CopyFS(dir, os.DirFS(old.DataDir)); err != nil {
 				t.Fatal(err)
 			}
-			plan := new(vfs.Plan)
-			hits := plan.Add(vfs.Fault{Op: vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
+			plan := new(simfs.Plan)
+			hits := plan.Add(simfs.Fault{Op: simfs.OpCreate | simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir | simfs.OpRename | simfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
 			c.cfgs[0] = old
-			c.cfgs[0].DataDir, c.cfgs[0].FS, c.cfgs[0].ForceNewCluster = dir, vfs.WithFaults(vfs.OS(), plan), true
+			c.cfgs[0].DataDir, c.cfgs[0].FS, c.cfgs[0].ForceNewCluster = dir, simfs.WithFaults(vfs.OS(), plan), true
 			n, err := Open(t.Context(), c.cfgs[0])
 			if err == nil {
 				n.Close()

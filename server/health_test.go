@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -230,9 +231,9 @@ func TestAnswersOfNewMember(t *testing.T) {
 func stuckCluster(t *testing.T) (*cluster, *[3]stuckDisk) {
 	c, disks := newCluster(t, 3), new([3]stuckDisk)
 	for i := range c.cfgs {
-		plan := &vfs.Plan{}
-		plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { disks[i].pass("WAL") }})
-		c.cfgs[i].FS, c.cfgs[i].tuning.stall = vfs.WithFaults(vfs.OS(), plan), time.Second
+		plan := &simfs.Plan{}
+		plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(simfs.Op, string) { disks[i].pass("WAL") }})
+		c.cfgs[i].FS, c.cfgs[i].tuning.stall = simfs.WithFaults(vfs.OS(), plan), time.Second
 		c.cfgs[i].CommitBy = func(write func() error) error { disks[i].pass("data file"); return write() }
 		t.Cleanup(disks[i].free)
 	}
@@ -321,10 +322,10 @@ func TestAnswersOfSlowMember(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, plan := newCluster(t, 3), &vfs.Plan{}
+		c, plan := newCluster(t, 3), &simfs.Plan{}
 		var delay atomic.Int64
-		plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { time.Sleep(time.Duration(delay.Load())) }})
-		c.cfgs[0].FS, c.cfgs[0].RefuseWhenSlow = vfs.WithFaults(vfs.OS(), plan), true
+		plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(simfs.Op, string) { time.Sleep(time.Duration(delay.Load())) }})
+		c.cfgs[0].FS, c.cfgs[0].RefuseWhenSlow = simfs.WithFaults(vfs.OS(), plan), true
 		n := c.run().nodes[0]
 		delay.Store(int64(200 * time.Millisecond))
 		defer delay.Store(0)

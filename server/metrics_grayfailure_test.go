@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -23,14 +24,14 @@ func TestSymptomMetrics(t *testing.T) {
 		var slow [3]atomic.Bool
 		var registries [3]*prometheus.Registry
 		for i := range c.cfgs {
-			plan := &vfs.Plan{}
-			plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) {
+			plan := &simfs.Plan{}
+			plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(simfs.Op, string) {
 				if slow[i].Load() {
 					<-time.After(80 * time.Millisecond)
 				}
 			}})
 			registries[i] = prometheus.NewRegistry()
-			c.cfgs[i].FS, c.cfgs[i].Registerer = vfs.WithFaults(vfs.OS(), plan), registries[i]
+			c.cfgs[i].FS, c.cfgs[i].Registerer = simfs.WithFaults(vfs.OS(), plan), registries[i]
 		}
 		sick := slices.Index(c.run().nodes, c.leader())
 		n, metrics := c.nodes[(sick+1)%3], registries[(sick+1)%3]

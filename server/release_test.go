@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -81,12 +82,12 @@ func TestApplyLoopNeverWaitsForDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		disk := &stuckDisk{}
-		plan := &vfs.Plan{}
-		plan.Add(vfs.Fault{Op: vfs.OpRemove, Path: "*.wal", Hook: func(vfs.Op, string) { disk.pass("delete a WAL segment") }})
+		plan := &simfs.Plan{}
+		plan.Add(simfs.Fault{Op: simfs.OpRemove, Path: "*.wal", Hook: func(simfs.Op, string) { disk.pass("delete a WAL segment") }})
 		c := newCluster(t, 1)
 		cfg := &c.cfgs[0]
 		cfg.SnapshotCount, cfg.CatchUpEntries, cfg.SegmentBytes = 20, raftnode.NoCatchUp, 64<<10
-		cfg.FS = vfs.WithFaults(vfs.OS(), plan)
+		cfg.FS = simfs.WithFaults(vfs.OS(), plan)
 		cfg.CommitBy = func(write func() error) error { disk.pass("commit"); return write() }
 		n := c.run().nodes[0]
 		defer disk.free()

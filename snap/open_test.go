@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // A process is killed after it has renamed a snapshot to the data file, and before it has synced the directory.
 // The next process uses that file, so a later power cut must not bring back the old one.
 func TestOpenCompletesInterruptedRename(t *testing.T) {
-	disk, db := vfs.NewMem(), filepath.Join(testDir, "db")
+	disk, db := simfs.NewMem(), filepath.Join(testDir, "db")
 	s := store(t, disk)
 	for i, data := range []string{"old", "new"} {
 		path, err := receive(t, s, Position{Index: uint64(i + 1), Term: 1}, []byte(data))

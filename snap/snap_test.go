@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -71,7 +72,7 @@ func names(t testing.TB, fs vfs.FS) string {
 
 func TestReceiveFindVerify(t *testing.T) {
 	for _, size := range []int{0, 1, chunkBytes - 1, chunkBytes, chunkBytes + 1, 3*chunkBytes + 77} {
-		fs := vfs.NewMem()
+		fs := simfs.NewMem()
 		s := store(t, fs)
 		data := content(size)
 		if _, err := s.Find(testPos); !errors.Is(err, ErrNotFound) {
@@ -115,15 +116,15 @@ func TestRealFiles(t *testing.T) {
 }
 
 func TestVerifyFindsChanges(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := simfs.NewMem()
 	s := store(t, fs)
 	_, err := receive(t, s, testPos, content(600))
 	must.OK(t, err)
 	for name, size := range map[string]int{"0000000000001388.snap.db": 600, "0000000000001388.snap.meta": metaBytes} {
 		for bit := range int64(size) * 8 {
-			plan := &vfs.Plan{}
-			plan.Add(vfs.Fault{Op: vfs.OpRead, Path: name, FlipBits: []int64{bit}})
-			s, err := Open(vfs.WithFaults(fs, plan), testDir, Options{})
+			plan := &simfs.Plan{}
+			plan.Add(simfs.Fault{Op: simfs.OpRead, Path: name, FlipBits: []int64{bit}})
+			s, err := Open(simfs.WithFaults(fs, plan), testDir, Options{})
 			must.OK(t, err)
 			if err := s.Verify(t.Context(), testPos); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "remove the snapshot") {
 				t.Fatalf("bit %d of %s: %v", bit, name, err)
@@ -140,21 +141,21 @@ func TestVerifyFindsChanges(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
-	for name, f := range map[string]vfs.Fault{
-		"full disk":            {Op: vfs.OpPreallocate, Err: syscall.ENOSPC},
-		"failed create":        {Op: vfs.OpCreate, Err: syscall.EACCES},
-		"short write":          {Op: vfs.OpWrite, Path: "*.db.tmp", Err: syscall.EIO, Short: 100},
-		"failed flush":         {Op: vfs.OpSync, Path: "*.db.tmp", Err: syscall.EIO},
-		"failed close":         {Op: vfs.OpClose, Path: "*.db.tmp", Err: syscall.EIO},
-		"description":          {Op: vfs.OpWrite, Path: "*.meta.tmp", Err: syscall.ENOSPC},
-		"description's flush":  {Op: vfs.OpSync, Path: "*.meta.tmp", Err: syscall.EIO},
-		"description's rename": {Op: vfs.OpRename, Path: "*.meta", Err: syscall.EIO},
-		"rename":               {Op: vfs.OpRename, Path: "*.db", Err: syscall.EIO},
-		"directory's flush":    {Op: vfs.OpSyncDir, Err: syscall.EIO, Times: 1},
+	for name, f := range map[string]simfs.Fault{
+		"full disk":            {Op: simfs.OpPreallocate, Err: syscall.ENOSPC},
+		"failed create":        {Op: simfs.OpCreate, Err: syscall.EACCES},
+		"short write":          {Op: simfs.OpWrite, Path: "*.db.tmp", Err: syscall.EIO, Short: 100},
+		"failed flush":         {Op: simfs.OpSync, Path: "*.db.tmp", Err: syscall.EIO},
+		"failed close":         {Op: simfs.OpClose, Path: "*.db.tmp", Err: syscall.EIO},
+		"description":          {Op: simfs.OpWrite, Path: "*.meta.tmp", Err: syscall.ENOSPC},
+		"description's flush":  {Op: simfs.OpSync, Path: "*.meta.tmp", Err: syscall.EIO},
+		"description's rename": {Op: simfs.OpRename, Path: "*.meta", Err: syscall.EIO},
+		"rename":               {Op: simfs.OpRename, Path: "*.db", Err: syscall.EIO},
+		"directory's flush":    {Op: simfs.OpSyncDir, Err: syscall.EIO, Times: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk, plan := vfs.NewMem(), &vfs.Plan{}
-			s := store(t, vfs.WithFaults(disk, plan))
+			disk, plan := simfs.NewMem(), &simfs.Plan{}
+			s := store(t, simfs.WithFaults(disk, plan))
 			hits := plan.Add(f)
 			data := content(2000)
 			if _, err := receive(t, s, testPos, data); !errors.Is(err, f.Err) || hits() == 0 || !strings.Contains(err.Error(), testDir) {
@@ -178,12 +179,12 @@ func TestFaults(t *testing.T) {
 // TestPowerCut cuts the power before each file operation of replacing a
 // snapshot by another of the same index: whatever Find finds is whole.
 func TestPowerCut(t *testing.T) {
-	fs, plan := vfs.NewMem(), &vfs.Plan{}
-	s := store(t, vfs.WithFaults(fs, plan))
+	fs, plan := simfs.NewMem(), &simfs.Plan{}
+	s := store(t, simfs.WithFaults(fs, plan))
 	r := rand.New(rand.NewPCG(3, 4))
 	newPos := Position{testPos.Index, 9}
 	found := map[Position]int{}
-	check := func(disk *vfs.Mem) {
+	check := func(disk *simfs.Mem) {
 		s := store(t, disk)
 		for _, pos := range []Position{testPos, newPos} {
 			if _, err := s.Find(pos); err == nil {
@@ -196,7 +197,7 @@ func TestPowerCut(t *testing.T) {
 			t.Fatalf("left behind: %s", names(t, disk))
 		}
 	}
-	plan.Add(vfs.Fault{Op: vfs.OpAny, Hook: func(vfs.Op, string) {
+	plan.Add(simfs.Fault{Op: simfs.OpAny, Hook: func(simfs.Op, string) {
 		for range 20 {
 			check(fs.Crash(r))
 		}
@@ -212,7 +213,7 @@ func TestPowerCut(t *testing.T) {
 }
 
 func TestPurgeAndNames(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := simfs.NewMem()
 	s := store(t, fs)
 	for i := uint64(1); i <= 5; i++ {
 		_, err := receive(t, s, Position{i * 1000, i}, content(10))
@@ -250,7 +251,7 @@ func TestPurgeAndNames(t *testing.T) {
 }
 
 func TestBusyAndCancel(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := simfs.NewMem()
 	s := store(t, fs)
 	data := content(2*chunkBytes + 5)
 	pr, pw := io.Pipe()
@@ -277,7 +278,7 @@ func TestBusyAndCancel(t *testing.T) {
 
 // A failed Save leaves nothing behind, and the index is free for another attempt.
 func TestSaveFails(t *testing.T) {
-	fs, data := vfs.NewMem(), content(2*chunkBytes)
+	fs, data := simfs.NewMem(), content(2*chunkBytes)
 	s, size := store(t, fs), int64(len(data))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

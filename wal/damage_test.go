@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testrace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -155,9 +156,9 @@ func TestEveryBitFlip(t *testing.T) {
 	must.OK(t, l.Close())
 	var refused, repaired, harmless int
 	try := func(seq uint64, bit int64) {
-		plan := &vfs.Plan{}
-		plan.Add(vfs.Fault{Op: vfs.OpRead, Path: segmentName(seq), FlipBits: []int64{bit}})
-		l, rec, err := Open(vfs.WithFaults(fs.Kill(), plan), testDir, Options{})
+		plan := &simfs.Plan{}
+		plan.Add(simfs.Fault{Op: simfs.OpRead, Path: segmentName(seq), FlipBits: []int64{bit}})
+		l, rec, err := Open(simfs.WithFaults(fs.Kill(), plan), testDir, Options{})
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), segmentName(seq)) {
 				t.Fatalf("segment %d, bit %d: %v", seq, bit, err)
@@ -194,28 +195,28 @@ func TestEveryBitFlip(t *testing.T) {
 func TestDamage(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		damage func(t *testing.T, fs *vfs.Mem, off int64) // off: of the third record of segment 1
+		damage func(t *testing.T, fs *simfs.Mem, off int64) // off: of the third record of segment 1
 		want   []string
 	}{
-		{"hole in synced records", func(t *testing.T, fs *vfs.Mem, off int64) {
+		{"hole in synced records", func(t *testing.T, fs *simfs.Mem, off int64) {
 			edit(t, fs, 1, func(b []byte) []byte { clear(b[off : off+40]); return b })
 		}, []string{segmentName(1), "expected a record, found none"}},
-		{"missing segment", func(t *testing.T, fs *vfs.Mem, off int64) {
+		{"missing segment", func(t *testing.T, fs *simfs.Mem, off int64) {
 			must.OK(t, fs.Remove(segmentPath(2)))
 		}, []string{segmentName(3), "expected segment 2", "missing"}},
-		{"segment under another name", func(t *testing.T, fs *vfs.Mem, off int64) {
+		{"segment under another name", func(t *testing.T, fs *simfs.Mem, off int64) {
 			must.OK(t, fs.Rename(segmentPath(1), segmentPath(2)))
 		}, []string{segmentName(2), "found the header of segment 1"}},
-		{"end of an early segment", func(t *testing.T, fs *vfs.Mem, off int64) {
+		{"end of an early segment", func(t *testing.T, fs *simfs.Mem, off int64) {
 			edit(t, fs, 2, func(b []byte) []byte { clear(b[segmentHeader:]); return b })
 		}, []string{segmentName(2), "offset 512", "ends at offset"}},
-		{"header of an early segment", func(t *testing.T, fs *vfs.Mem, off int64) {
+		{"header of an early segment", func(t *testing.T, fs *simfs.Mem, off int64) {
 			edit(t, fs, 2, func(b []byte) []byte { clear(b[:segmentHeader]); return b })
 		}, []string{segmentName(2), "offset 0", segmentMagic}},
-		{"header of the last segment", func(t *testing.T, fs *vfs.Mem, off int64) {
+		{"header of the last segment", func(t *testing.T, fs *simfs.Mem, off int64) {
 			edit(t, fs, 3, func(b []byte) []byte { clear(b[:segmentHeader]); return b })
 		}, []string{segmentName(3), "offset 0", "was durable"}},
-		{"newer format", func(t *testing.T, fs *vfs.Mem, off int64) {
+		{"newer format", func(t *testing.T, fs *simfs.Mem, off int64) {
 			edit(t, fs, 1, func(b []byte) []byte {
 				binary.LittleEndian.PutUint32(b[8:], 9)
 				binary.LittleEndian.PutUint32(b[headerFields:], checksumOf(b[:headerFields]))
@@ -268,7 +269,7 @@ func TestHoleInLastSegment(t *testing.T) {
 	must.OK(t, l.Append(nil, entries(2, 2, 1, 600), false))
 	third := l.off
 	must.OK(t, l.Append(nil, entries(3, 3, 1, 600), true))
-	lose := func(disk *vfs.Mem) *vfs.Mem {
+	lose := func(disk *simfs.Mem) *simfs.Mem {
 		edit(t, disk, 1, func(b []byte) []byte { clear(b[second:third]); return b })
 		return disk
 	}

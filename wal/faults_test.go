@@ -13,15 +13,16 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // faulty returns a log on a file system with the faults of a plan.
-func faulty(t testing.TB, opts Options) (*vfs.Mem, *vfs.Plan, *Log) {
+func faulty(t testing.TB, opts Options) (*simfs.Mem, *simfs.Plan, *Log) {
 	t.Helper()
-	disk, plan := newFS(t), &vfs.Plan{}
+	disk, plan := newFS(t), &simfs.Plan{}
 	opts.SegmentBytes = minSegmentBytes
-	return disk, plan, create(t, vfs.WithFaults(disk, plan), opts)
+	return disk, plan, create(t, simfs.WithFaults(disk, plan), opts)
 }
 
 // wantPoisoned checks that the log answers everything with its first error.
@@ -48,7 +49,7 @@ func wantPoisoned(t testing.TB, l *Log, first error) {
 func TestFailedSync(t *testing.T) {
 	disk, plan, l := faulty(t, Options{})
 	must.OK(t, l.Append(nil, entries(1, 2, 1, 100), true))
-	hits := plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO, Times: 1})
+	hits := plan.Add(simfs.Fault{Op: simfs.OpSync, Err: syscall.EIO, Times: 1})
 	err := l.Append(nil, entries(3, 3, 1, 100), true)
 	if !errors.Is(err, syscall.EIO) || !strings.Contains(err.Error(), segmentName(1)) || !strings.Contains(err.Error(), "restart") {
 		t.Fatalf("error is %v", err)
@@ -63,12 +64,12 @@ func TestFailedSync(t *testing.T) {
 	// The next process sees the bytes in the page cache. It must write them
 	// again before it flushes: the failed flush may have marked them clean.
 	next := disk.Kill()
-	var ops []vfs.Op
-	again := &vfs.Plan{}
-	again.Add(vfs.Fault{Op: vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir, Hook: func(op vfs.Op, _ string) { ops = append(ops, op) }})
-	_, rec = open(t, vfs.WithFaults(next, again), Options{})
+	var ops []simfs.Op
+	again := &simfs.Plan{}
+	again.Add(simfs.Fault{Op: simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir, Hook: func(op simfs.Op, _ string) { ops = append(ops, op) }})
+	_, rec = open(t, simfs.WithFaults(next, again), Options{})
 	wantSummary(t, rec, "after 0/0: 1/1 2/1 3/1 hard 0,0,0")
-	if len(ops) != 3 || ops[0] != vfs.OpWrite || ops[1] != vfs.OpSync {
+	if len(ops) != 3 || ops[0] != simfs.OpWrite || ops[1] != simfs.OpSync {
 		t.Fatalf("opening did %v", ops)
 	}
 	_, rec = open(t, next.Crash(nil), Options{})
@@ -76,7 +77,7 @@ func TestFailedSync(t *testing.T) {
 }
 
 func TestShortAndTornWrites(t *testing.T) {
-	for name, fault := range map[string]vfs.Fault{
+	for name, fault := range map[string]simfs.Fault{
 		"nothing":     {Err: syscall.EIO},
 		"short":       {Err: syscall.ENOSPC, Short: 777},
 		"almost all":  {Err: syscall.EIO, Short: 2020},
@@ -86,7 +87,7 @@ func TestShortAndTornWrites(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			disk, plan, l := faulty(t, Options{})
 			must.OK(t, l.Append(hard(3, 1, 0), entries(1, 2, 3, 100), true))
-			fault.Op = vfs.OpWrite
+			fault.Op = simfs.OpWrite
 			plan.Add(fault)
 			err := l.Append(nil, entries(3, 3, 3, 2000), true)
 			if !errors.Is(err, fault.Err) {
@@ -116,17 +117,17 @@ func fill(t testing.TB, l *Log) (last uint64) {
 }
 
 func TestFullDiskAtCut(t *testing.T) {
-	for name, op := range map[string]vfs.Op{"create": vfs.OpCreate, "preallocate": vfs.OpPreallocate} {
+	for name, op := range map[string]simfs.Op{"create": simfs.OpCreate, "preallocate": simfs.OpPreallocate} {
 		t.Run(name, func(t *testing.T) {
 			disk, plan, l := faulty(t, Options{})
-			plan.Add(vfs.Fault{Op: op, Err: syscall.ENOSPC})
+			plan.Add(simfs.Fault{Op: op, Err: syscall.ENOSPC})
 			last := fill(t, l)
 			err := l.Append(nil, entries(last+1, last+1, 1, 3000), true)
 			if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "make room") || !strings.Contains(err.Error(), segmentName(2)) {
 				t.Fatalf("error is %v", err)
 			}
 			wantPoisoned(t, l, err)
-			for _, after := range []*vfs.Mem{disk.Kill(), disk.Crash(nil)} {
+			for _, after := range []*simfs.Mem{disk.Kill(), disk.Crash(nil)} {
 				l, rec := open(t, after, Options{SegmentBytes: minSegmentBytes})
 				if got := uint64(len(rec.Entries)); got != last {
 					t.Fatalf("%d entries of %d", got, last)
@@ -144,7 +145,7 @@ func TestFullDiskAtCut(t *testing.T) {
 // as there is room when it is needed.
 func TestFullDiskWhilePreparing(t *testing.T) {
 	_, plan, l := faulty(t, Options{})
-	hits := plan.Add(vfs.Fault{Op: vfs.OpPreallocate, Err: syscall.ENOSPC, Times: 1})
+	hits := plan.Add(simfs.Fault{Op: simfs.OpPreallocate, Err: syscall.ENOSPC, Times: 1})
 	last := fill(t, l)
 	must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
 	if l.current.seq != 2 || hits() != 1 {
@@ -219,20 +220,20 @@ func TestNearlyFullDisk(t *testing.T) {
 // A lack of file descriptors passes: the log waits for one to begin a segment, and to release one.
 func TestFewDescriptors(t *testing.T) {
 	for name, c := range map[string]struct {
-		op  vfs.Op
+		op  simfs.Op
 		err error
 	}{
-		"process":   {vfs.OpCreate, syscall.EMFILE},
-		"system":    {vfs.OpCreate, syscall.ENFILE},
-		"directory": {vfs.OpSyncDir, syscall.EMFILE},
+		"process":   {simfs.OpCreate, syscall.EMFILE},
+		"system":    {simfs.OpCreate, syscall.ENFILE},
+		"directory": {simfs.OpSyncDir, syscall.EMFILE},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				_, plan, l := faulty(t, Options{})
-				hits := plan.Add(vfs.Fault{Op: c.op, Err: c.err, Times: 100})
+				hits := plan.Add(simfs.Fault{Op: c.op, Err: c.err, Times: 100})
 				last := fill(t, l)
 				must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
-				plan.Add(vfs.Fault{Op: vfs.OpSyncDir, Err: c.err, Times: 100})
+				plan.Add(simfs.Fault{Op: simfs.OpSyncDir, Err: c.err, Times: 100})
 				must.OK(t, l.Release(last))
 				must.OK(t, l.Append(nil, entries(last+2, last+2, 1, 3000), true))
 				if hits() != 100 {
@@ -247,7 +248,7 @@ func TestFewDescriptors(t *testing.T) {
 func TestNoDescriptor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, plan, l := faulty(t, Options{})
-		plan.Add(vfs.Fault{Op: vfs.OpCreate, Err: syscall.EMFILE})
+		plan.Add(simfs.Fault{Op: simfs.OpCreate, Err: syscall.EMFILE})
 		last := fill(t, l)
 		err := l.Append(nil, entries(last+1, last+1, 1, 3000), true)
 		if !errors.Is(err, syscall.EMFILE) {
@@ -259,14 +260,14 @@ func TestNoDescriptor(t *testing.T) {
 
 // TestFailedFlushWhilePreparing is final: nobody knows what the disk holds.
 func TestFailedFlushWhilePreparing(t *testing.T) {
-	for name, op := range map[string]vfs.Op{"content": vfs.OpSync, "name": vfs.OpSyncDir} {
+	for name, op := range map[string]simfs.Op{"content": simfs.OpSync, "name": simfs.OpSyncDir} {
 		t.Run(name, func(t *testing.T) {
 			_, plan, l := faulty(t, Options{})
 			path := segmentName(2) + "*"
-			if op == vfs.OpSyncDir {
+			if op == simfs.OpSyncDir {
 				path = ""
 			}
-			plan.Add(vfs.Fault{Op: op, Path: path, Err: syscall.EIO, Times: 1})
+			plan.Add(simfs.Fault{Op: op, Path: path, Err: syscall.EIO, Times: 1})
 			last := fill(t, l)
 			err := l.Append(nil, entries(last+1, last+1, 1, 3000), true)
 			if !errors.Is(err, syscall.EIO) {
@@ -281,7 +282,7 @@ func TestFailedRelease(t *testing.T) {
 	disk, plan, l := faulty(t, Options{})
 	last := fill(t, l)
 	must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
-	plan.Add(vfs.Fault{Op: vfs.OpRemove, Err: syscall.EACCES, Times: 1})
+	plan.Add(simfs.Fault{Op: simfs.OpRemove, Err: syscall.EACCES, Times: 1})
 	if err := l.Release(last); !errors.Is(err, syscall.EACCES) || !strings.Contains(err.Error(), segmentName(1)) {
 		t.Fatalf("error is %v", err)
 	}
@@ -291,14 +292,14 @@ func TestFailedRelease(t *testing.T) {
 		t.Fatalf("not removed: %s", names)
 	}
 	must.OK(t, l.Close())
-	l, rec := open(t, vfs.WithFaults(disk, plan), Options{SegmentBytes: minSegmentBytes})
+	l, rec := open(t, simfs.WithFaults(disk, plan), Options{SegmentBytes: minSegmentBytes})
 	if rec.Start != (Position{last, 1}) || len(rec.Entries) != 2 {
 		t.Fatalf("recovered %s", summary(t, rec))
 	}
 	for i := last + 3; l.current.seq == 2; i++ {
 		must.OK(t, l.Append(nil, entries(i, i, 1, 3000), true))
 	}
-	plan.Add(vfs.Fault{Op: vfs.OpSyncDir, Err: syscall.EIO, Times: 1})
+	plan.Add(simfs.Fault{Op: simfs.OpSyncDir, Err: syscall.EIO, Times: 1})
 	err := l.Release(l.Last().Index)
 	if !errors.Is(err, syscall.EIO) {
 		t.Fatalf("error is %v", err)
@@ -310,18 +311,18 @@ func TestFailedOpenAndCreate(t *testing.T) {
 	disk, _, l := faulty(t, Options{})
 	must.OK(t, l.Append(nil, entries(1, 1, 1, 10), true))
 	must.OK(t, l.Close())
-	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead, vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir, vfs.OpLock} {
-		plan := &vfs.Plan{}
-		hits := plan.Add(vfs.Fault{Op: op, Err: syscall.EIO})
-		if _, _, err := Open(vfs.WithFaults(disk, plan), testDir, Options{}); !errors.Is(err, syscall.EIO) || errors.Is(err, ErrCorrupt) || hits() == 0 {
+	for _, op := range []simfs.Op{simfs.OpOpen, simfs.OpRead, simfs.OpWrite, simfs.OpSync, simfs.OpSyncDir, simfs.OpLock} {
+		plan := &simfs.Plan{}
+		hits := plan.Add(simfs.Fault{Op: op, Err: syscall.EIO})
+		if _, _, err := Open(simfs.WithFaults(disk, plan), testDir, Options{}); !errors.Is(err, syscall.EIO) || errors.Is(err, ErrCorrupt) || hits() == 0 {
 			t.Errorf("op %d: opening says %v", op, err)
 		}
 	}
 	open(t, disk, Options{}) // the lock was dropped each time, nothing was harmed
-	for _, op := range []vfs.Op{vfs.OpMkdir, vfs.OpCreate, vfs.OpWrite, vfs.OpSync, vfs.OpRename, vfs.OpSyncDir, vfs.OpLock} {
-		disk, plan := newFS(t), &vfs.Plan{}
-		hits := plan.Add(vfs.Fault{Op: op, Err: syscall.EIO})
-		if _, err := Create(vfs.WithFaults(disk, plan), testDir, testMeta, Options{}); !errors.Is(err, syscall.EIO) || hits() == 0 {
+	for _, op := range []simfs.Op{simfs.OpMkdir, simfs.OpCreate, simfs.OpWrite, simfs.OpSync, simfs.OpRename, simfs.OpSyncDir, simfs.OpLock} {
+		disk, plan := newFS(t), &simfs.Plan{}
+		hits := plan.Add(simfs.Fault{Op: op, Err: syscall.EIO})
+		if _, err := Create(simfs.WithFaults(disk, plan), testDir, testMeta, Options{}); !errors.Is(err, syscall.EIO) || hits() == 0 {
 			t.Errorf("op %d: creating says %v", op, err)
 		}
 		if !Exists(disk, testDir) {
@@ -336,8 +337,8 @@ func TestSlowPreparation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var syncs []time.Duration
 		_, plan, l := faulty(t, Options{OnSync: func(d time.Duration) { syncs = append(syncs, d) }})
-		plan.Add(vfs.Fault{Op: vfs.OpPreallocate, Hook: func(vfs.Op, string) { <-time.After(time.Minute) }})
-		plan.Add(vfs.Fault{Op: vfs.OpSync, Path: segmentName(1) + "*", Hook: func(vfs.Op, string) { <-time.After(time.Millisecond) }})
+		plan.Add(simfs.Fault{Op: simfs.OpPreallocate, Hook: func(simfs.Op, string) { <-time.After(time.Minute) }})
+		plan.Add(simfs.Fault{Op: simfs.OpSync, Path: segmentName(1) + "*", Hook: func(simfs.Op, string) { <-time.After(time.Millisecond) }})
 		begin := time.Now()
 		last := fill(t, l)
 		if took := time.Since(begin); took != time.Duration(last)*time.Millisecond || len(syncs) != int(last) || syncs[0] != time.Millisecond {

@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/raftcodec"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // openPadded opens a log of segments with this content, followed by zeros up to
@@ -17,7 +17,7 @@ import (
 // what does not must be refused as damaged.
 func openPadded(t *testing.T, segments ...[]byte) *Recovered {
 	t.Helper()
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	must.OK(t, disk.MkdirAll(testDir))
 	for i, content := range segments {
 		file, err := disk.Create(segmentPath(uint64(i + 1)))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -54,8 +55,8 @@ func heldFiles(t testing.TB, fs vfs.FS) (paths []string, size int64) {
 type holder struct {
 	t    *testing.T
 	rng  *rand.Rand
-	mem  *vfs.Mem
-	plan *vfs.Plan
+	mem  *simfs.Mem
+	plan *simfs.Plan
 	log  *Log
 
 	from, commit, term uint64
@@ -92,9 +93,9 @@ func (h *holder) release() {
 	if h.rng.IntN(4) == 0 {
 		h.awaitPrepared()
 		crashed := h.mem
-		h.plan.Add(vfs.Fault{
-			Op: vfs.OpRename | vfs.OpRemove | vfs.OpSyncDir, After: h.rng.IntN(6), Times: 1,
-			Hook: func(vfs.Op, string) { crashed = h.mem.Crash(h.rng) },
+		h.plan.Add(simfs.Fault{
+			Op: simfs.OpRename | simfs.OpRemove | simfs.OpSyncDir, After: h.rng.IntN(6), Times: 1,
+			Hook: func(simfs.Op, string) { crashed = h.mem.Crash(h.rng) },
 		})
 		must.OK(h.t, h.log.ReleaseHolding(h.commit, h.from))
 		h.reopen(crashed)
@@ -120,10 +121,10 @@ func (h *holder) reset() {
 	must.OK(h.t, h.log.Reset(Position{Index: h.commit, Term: h.term}, nil))
 }
 
-func (h *holder) reopen(mem *vfs.Mem) {
+func (h *holder) reopen(mem *simfs.Mem) {
 	must.OK(h.t, h.log.Close())
-	h.mem, h.plan = mem, &vfs.Plan{}
-	h.log, _ = open(h.t, vfs.WithFaults(mem, h.plan), heldOptions)
+	h.mem, h.plan = mem, &simfs.Plan{}
+	h.log, _ = open(h.t, simfs.WithFaults(mem, h.plan), heldOptions)
 }
 
 func (h *holder) check() error {
@@ -151,8 +152,8 @@ func TestHeldAgainstModel(t *testing.T) {
 	first, reopenedHeld := testseed.Or(t, 0)>>1, 0
 	for round := range testseed.Until(t, 12, "a start that finds held segments", func() bool { return reopenedHeld > 0 }) {
 		seed := first + uint64(round)
-		h := &holder{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: newFS(t), plan: &vfs.Plan{}, from: 1, term: 1}
-		h.log, h.terms = create(t, vfs.WithFaults(h.mem, h.plan), heldOptions), map[uint64]uint64{}
+		h := &holder{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: newFS(t), plan: &simfs.Plan{}, from: 1, term: 1}
+		h.log, h.terms = create(t, simfs.WithFaults(h.mem, h.plan), heldOptions), map[uint64]uint64{}
 		for step := range 200 {
 			switch op := h.rng.IntN(100); {
 			case op < 65:
@@ -175,7 +176,7 @@ func TestHeldAgainstModel(t *testing.T) {
 }
 
 // withHeld returns a closed log with the entries 1 to 100, most of which are held.
-func withHeld(t testing.TB, size int) *vfs.Mem {
+func withHeld(t testing.TB, size int) *simfs.Mem {
 	fs := newFS(t)
 	l := create(t, fs, heldOptions)
 	for i := range uint64(100) {
@@ -187,9 +188,9 @@ func withHeld(t testing.TB, size int) *vfs.Mem {
 }
 
 func TestOpenReadsNoHeldSegment(t *testing.T) {
-	plan := &vfs.Plan{}
-	touched := plan.Add(vfs.Fault{Op: vfs.OpAny, Path: "*" + heldSuffix})
-	fs := vfs.WithFaults(withHeld(t, 1000), plan)
+	plan := &simfs.Plan{}
+	touched := plan.Add(simfs.Fault{Op: simfs.OpAny, Path: "*" + heldSuffix})
+	fs := simfs.WithFaults(withHeld(t, 1000), plan)
 	offline, err := Read(fs, testDir)
 	must.OK(t, err)
 	l, rec := open(t, fs, heldOptions)
@@ -213,18 +214,18 @@ func TestUselessHeldSegments(t *testing.T) {
 			}
 		}
 	}
-	for name, change := range map[string]func(fs *vfs.Mem){
-		"no catalog":      func(fs *vfs.Mem) { must.OK(t, fs.Remove(filepath.Join(testDir, catalogName))) },
-		"damaged catalog": func(fs *vfs.Mem) { writeFile(t, fs, catalogName, []byte("0 {}")) },
-		"the newest is missing": func(fs *vfs.Mem) {
+	for name, change := range map[string]func(fs *simfs.Mem){
+		"no catalog":      func(fs *simfs.Mem) { must.OK(t, fs.Remove(filepath.Join(testDir, catalogName))) },
+		"damaged catalog": func(fs *simfs.Mem) { writeFile(t, fs, catalogName, []byte("0 {}")) },
+		"the newest is missing": func(fs *simfs.Mem) {
 			paths, _ := heldFiles(t, fs)
 			must.OK(t, fs.Remove(paths[len(paths)-1]))
 		},
-		"a new log": func(fs *vfs.Mem) {
+		"a new log": func(fs *simfs.Mem) {
 			removeAll(fs, isLive)
 			must.OK(t, create(t, fs, heldOptions).Close())
 		},
-		"another log with the same positions": func(fs *vfs.Mem) {
+		"another log with the same positions": func(fs *simfs.Mem) {
 			removeAll(fs, isLive)
 			other := withHeld(t, 1001)
 			names, err := other.List(testDir)
@@ -266,11 +267,11 @@ func writeFile(t testing.TB, fs vfs.FS, name string, data []byte) {
 }
 
 func TestDamagedHeldSegment(t *testing.T) {
-	plan := &vfs.Plan{}
-	l, _ := open(t, vfs.WithFaults(withHeld(t, 1000), plan), heldOptions)
+	plan := &simfs.Plan{}
+	l, _ := open(t, simfs.WithFaults(withHeld(t, 1000), plan), heldOptions)
 	s, _ := l.SpanAt(50)
 	for bit := int64(8 * segmentHeader); bit < 8*(segmentHeader+3000); bit += 7 {
-		plan.Add(vfs.Fault{Op: vfs.OpRead, FlipBits: []int64{bit}})
+		plan.Add(simfs.Fault{Op: simfs.OpRead, FlipBits: []int64{bit}})
 		if _, err := l.ReadSpan(s); err == nil || !strings.Contains(err.Error(), l.heldPath(s.Segment)) {
 			t.Fatalf("bit %d: %v", bit, err)
 		}
@@ -281,9 +282,9 @@ func TestDamagedHeldSegment(t *testing.T) {
 
 // A held segment that cannot be deleted, or a catalog that cannot be written, does not keep the log from shrinking.
 func TestFaultsOfHeldFiles(t *testing.T) {
-	fs, plan := withHeld(t, 1000), &vfs.Plan{}
-	l, _ := open(t, vfs.WithFaults(fs, plan), heldOptions)
-	plan.Add(vfs.Fault{Op: vfs.OpRemove | vfs.OpCreate, Path: "*held*", Err: syscall.EIO})
+	fs, plan := withHeld(t, 1000), &simfs.Plan{}
+	l, _ := open(t, simfs.WithFaults(fs, plan), heldOptions)
+	plan.Add(simfs.Fault{Op: simfs.OpRemove | simfs.OpCreate, Path: "*held*", Err: syscall.EIO})
 	for i := uint64(101); i <= 200; i++ {
 		must.OK(t, l.Append(nil, entries(i, i, 1, 1000), true))
 	}

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -20,9 +21,9 @@ const testDir = "member/wal"
 
 var testMeta = Metadata{MemberID: 0xA1, ClusterID: 0xC1}
 
-func newFS(t testing.TB) *vfs.Mem {
+func newFS(t testing.TB) *simfs.Mem {
 	t.Helper()
-	fs := vfs.NewMem()
+	fs := simfs.NewMem()
 	must.OK(t, fs.MkdirAll(filepath.Dir(testDir)))
 	must.OK(t, fs.SyncDir("."))
 	return fs
@@ -280,16 +281,16 @@ func TestSegmentsGrow(t *testing.T) {
 }
 
 func TestUnsafeNoSync(t *testing.T) {
-	fs, plan := newFS(t), &vfs.Plan{}
-	flushes := plan.Add(vfs.Fault{Op: vfs.OpSync | vfs.OpSyncDir, Hook: func(vfs.Op, string) {}})
+	fs, plan := newFS(t), &simfs.Plan{}
+	flushes := plan.Add(simfs.Fault{Op: simfs.OpSync | simfs.OpSyncDir, Hook: func(simfs.Op, string) {}})
 	opts := Options{SegmentBytes: minSegmentBytes, UnsafeNoSync: true}
-	l := create(t, vfs.WithFaults(fs, plan), opts)
+	l := create(t, simfs.WithFaults(fs, plan), opts)
 	for i := uint64(1); i <= 30; i++ {
 		must.OK(t, l.Append(nil, entries(i, i, 1, 1000), true))
 	}
 	must.OK(t, l.Release(20))
 	must.OK(t, l.Close())
-	l, _ = open(t, vfs.WithFaults(fs.Kill(), plan), opts)
+	l, _ = open(t, simfs.WithFaults(fs.Kill(), plan), opts)
 	if flushes() != 0 {
 		t.Fatalf("%d flushes", flushes())
 	}

@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // model is what a log should hold: the plainest thing that can be right.
@@ -84,7 +84,7 @@ func (m model) differs(rec *Recovered, released uint64) error {
 // append since the last one known to be durable, which comes first.
 type machine struct {
 	t        *rapid.T
-	fs       *vfs.Mem
+	fs       *simfs.Mem
 	log      *Log
 	opts     Options
 	history  []model
@@ -165,7 +165,7 @@ func (m *machine) release() {
 
 // reopen opens the log on what fs has become and checks it against the
 // history: one of its models, and a durable one if lost appends are not allowed.
-func (m *machine) reopen(fs *vfs.Mem, mayLose bool) {
+func (m *machine) reopen(fs *simfs.Mem, mayLose bool) {
 	read, err := Read(fs, testDir)
 	m.no(err)
 	l, rec, err := Open(fs, testDir, m.opts)
@@ -216,7 +216,7 @@ func (m *machine) closeAndOpen() {
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		full := minSegmentBytes * rapid.SampledFrom([]int64{1, 4}).Draw(t, "full size") // 1: all segments have the same size
-		m := &machine{t: t, fs: vfs.NewMem(), opts: Options{SegmentBytes: full}, history: []model{{}}}
+		m := &machine{t: t, fs: simfs.NewMem(), opts: Options{SegmentBytes: full}, history: []model{{}}}
 		m.no(m.fs.MkdirAll("member"))
 		m.no(m.fs.SyncDir("."))
 		l, err := Create(m.fs, testDir, testMeta, m.opts)
@@ -244,8 +244,8 @@ func TestPowerCutEverywhere(t *testing.T) {
 	var mu sync.Mutex // the goroutine that prepares segments comes here too
 	checked := 0
 	r := rand.New(rand.NewPCG(1, 2))
-	plan := &vfs.Plan{}
-	plan.Add(vfs.Fault{Op: vfs.OpAny, Hook: func(op vfs.Op, name string) {
+	plan := &simfs.Plan{}
+	plan.Add(simfs.Fault{Op: simfs.OpAny, Hook: func(op simfs.Op, name string) {
 		mu.Lock()
 		defer mu.Unlock()
 		for range 6 {
@@ -257,7 +257,7 @@ func TestPowerCutEverywhere(t *testing.T) {
 			}
 		}
 	}})
-	l, err := Create(vfs.WithFaults(base, plan), testDir, testMeta, Options{SegmentBytes: minSegmentBytes})
+	l, err := Create(simfs.WithFaults(base, plan), testDir, testMeta, Options{SegmentBytes: minSegmentBytes})
 	must.OK(t, err)
 	m := &machine{log: l}
 	for i := uint64(1); i <= 60; i++ {
@@ -279,7 +279,7 @@ func TestPowerCutEverywhere(t *testing.T) {
 
 // checkCrash opens the log on a disk after a power cut: it must end somewhere
 // from the last acknowledged entry to the last appended one.
-func checkCrash(disk *vfs.Mem, acked, appended uint64) error {
+func checkCrash(disk *simfs.Mem, acked, appended uint64) error {
 	if !Exists(disk, testDir) && acked == 0 {
 		return nil
 	}

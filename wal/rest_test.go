@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/internal/disk/walrest"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testrace"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -41,7 +42,7 @@ type written struct {
 
 // history is a log with hard states, overwrites and resets in several segments.
 type history struct {
-	fs      *vfs.Mem
+	fs      *simfs.Mem
 	records []written
 	final   model
 	// positions has all that were ever in the log, including replaced ones.

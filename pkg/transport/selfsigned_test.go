@@ -16,9 +16,9 @@ import (
 
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 func read(t *testing.T, file string) string {
@@ -83,12 +83,12 @@ func TestSelfSigned(t *testing.T) {
 
 // The power fails at each change of a file. The next start has a pair, and keeps one that was complete.
 func TestSelfSignedSurvivesPowerCut(t *testing.T) {
-	const dir, changes = "/data/fixtures/peer", vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename
+	const dir, changes = "/data/fixtures/peer", simfs.OpCreate | simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir | simfs.OpRename
 	hosts, now := []string{"localhost"}, time.Now()
 	for step, cut := 0, true; cut; step++ {
-		disk, plan := vfs.NewMem(), new(vfs.Plan)
-		plan.Add(vfs.Fault{Op: changes, After: step, Err: syscall.EROFS})
-		_, err := ensurePair(vfs.WithFaults(disk, plan), dir, hosts, time.Hour, now)
+		disk, plan := simfs.NewMem(), new(simfs.Plan)
+		plan.Add(simfs.Fault{Op: changes, After: step, Err: syscall.EROFS})
+		_, err := ensurePair(simfs.WithFaults(disk, plan), dir, hosts, time.Hour, now)
 		cut, disk = err != nil, disk.Crash(nil)
 		if key, err := readPEM(disk, dir+"/key.pem"); err == nil && !strings.Contains(string(key), "-----END") {
 			t.Errorf("after step %d, the key is %q", step, key)

@@ -28,10 +28,6 @@ func aligned(p []byte, off int64) bool {
 // ErrLocked is wrapped by the error of FS.Lock if the lock is held by this process or another one.
 var ErrLocked = errors.New("locked by another process")
 
-// ErrClosed is wrapped by the errors of closed files of Mem. Files of OS return
-// os.ErrClosed.
-var ErrClosed = errors.New("file already closed")
-
 // Info describes a file or directory.
 type Info struct {
 	// Size is the size in bytes, or 0 for a directory.

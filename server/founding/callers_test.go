@@ -15,7 +15,6 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 const replicaURL = "http://replica:2380"
@@ -35,7 +34,7 @@ func TestCallerIsRemembered(t *testing.T) {
 				answer.Store(peerInfo(7))
 				called := time.Now().Add(3 * time.Second) // after the first round
 				f, err := New(Config{
-					PeerURLs: []string{"http://a:2380"}, Join: []string{"a:2380"}, Expect: 1, FS: vfs.NewMem(), Dir: "/",
+					PeerURLs: []string{"http://a:2380"}, Join: []string{"a:2380"}, Expect: 1, FS: simfs.NewMem(), Dir: "/",
 					Ask: func(context.Context, ask.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 						if a := answer.Load(); a != nil {
 							return a, nil

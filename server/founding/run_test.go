@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // lateContext has a deadline that passes a moment before it ends, as every context has for a gRPC call.
@@ -35,7 +35,7 @@ func TestReasonSurvivesTheDeadline(t *testing.T) {
 		ctx, cancel := context.WithDeadline(t.Context(), deadline.Add(time.Millisecond))
 		defer cancel()
 		f, err := New(Config{
-			PeerURLs: []string{"http://a:2380"}, Join: []string{"b:2380"}, FS: vfs.NewMem(), Dir: "/",
+			PeerURLs: []string{"http://a:2380"}, Join: []string{"b:2380"}, FS: simfs.NewMem(), Dir: "/",
 			Ask: func(context.Context, ask.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 				if time.Now().Before(deadline) {
 					return nil, errors.New("connection refused")
@@ -95,7 +95,7 @@ func TestJoinCorrectsGuess(t *testing.T) {
 			}
 			var got []string
 			f, err := New(Config{
-				PeerURLs: guesser.Peer.All, Join: []string{leader}, FS: vfs.NewMem(), Dir: "/",
+				PeerURLs: guesser.Peer.All, Join: []string{leader}, FS: simfs.NewMem(), Dir: "/",
 				Ask: func(context.Context, ask.Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 					return &peerpb.FoundResponse{
 						Member:    &peerpb.FoundingMember{Id: 2, PeerUrls: []string{x.answering}},

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -43,9 +44,9 @@ func hangingCluster(t *testing.T, pass func(disk string)) (nodes []*server.Node,
 			PeerURLs: []string{"http://" + p.Addr().String()}, PeerListeners: []net.Listener{p},
 		}
 		if i == 0 {
-			plan := &vfs.Plan{}
-			plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { pass("WAL") }})
-			cfg.FS = vfs.WithFaults(vfs.OS(), plan)
+			plan := &simfs.Plan{}
+			plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(simfs.Op, string) { pass("WAL") }})
+			cfg.FS = simfs.WithFaults(vfs.OS(), plan)
 			cfg.CommitBy = func(write func() error) error { pass("data file"); return write() }
 		}
 		n, err := server.Open(t.Context(), cfg)

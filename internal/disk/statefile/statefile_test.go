@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -76,17 +77,17 @@ func TestDamage(t *testing.T) {
 }
 
 func TestUnreadableIsNotMissing(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := simfs.NewMem()
 	if _, found, err := Read[word](disk, "/f"); found || err != nil {
 		t.Fatalf("missing file: found %v: %v", found, err)
 	}
 	if err := Write(disk, "/f", word("a")); err != nil {
 		t.Fatal(err)
 	}
-	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead} {
-		plan := new(vfs.Plan)
-		plan.Add(vfs.Fault{Op: op, Err: syscall.EIO})
-		if _, _, err := Read[word](vfs.WithFaults(disk, plan), "/f"); !errors.Is(err, syscall.EIO) || errors.As(err, new(Damage)) {
+	for _, op := range []simfs.Op{simfs.OpOpen, simfs.OpRead} {
+		plan := new(simfs.Plan)
+		plan.Add(simfs.Fault{Op: op, Err: syscall.EIO})
+		if _, _, err := Read[word](simfs.WithFaults(disk, plan), "/f"); !errors.Is(err, syscall.EIO) || errors.As(err, new(Damage)) {
 			t.Errorf("operation %v: %v", op, err)
 		}
 	}
@@ -96,12 +97,12 @@ func TestUnreadableIsNotMissing(t *testing.T) {
 func TestPowerCut(t *testing.T) {
 	old, next := word(strings.Repeat("a", 3*vfs.SectorSize)), word(strings.Repeat("b", 2*vfs.SectorSize))
 	for after, done := 0, false; !done; after++ {
-		disk, plan := vfs.NewMem(), new(vfs.Plan)
+		disk, plan := simfs.NewMem(), new(simfs.Plan)
 		if err := Write(disk, "/f", old); err != nil {
 			t.Fatal(err)
 		}
-		hits := plan.Add(vfs.Fault{Op: vfs.OpAny, After: after, Err: syscall.EIO})
-		err := Write(vfs.WithFaults(disk, plan), "/f", next)
+		hits := plan.Add(simfs.Fault{Op: simfs.OpAny, After: after, Err: syscall.EIO})
+		err := Write(simfs.WithFaults(disk, plan), "/f", next)
 		if done = hits() == 0; done != (err == nil) {
 			t.Fatalf("after %d operations and %d faults: %v", after, hits(), err)
 		}
@@ -116,7 +117,7 @@ func TestPowerCut(t *testing.T) {
 
 // Write refuses a value that Read could not return.
 func TestLimit(t *testing.T) {
-	disk, largest := vfs.NewMem(), word(strings.Repeat("a", maxBytes-len("00000000 \"\"\n")))
+	disk, largest := simfs.NewMem(), word(strings.Repeat("a", maxBytes-len("00000000 \"\"\n")))
 	if err := Write(disk, "/f", largest); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -41,8 +42,8 @@ func TestLateLinksChangeNoOtherFiles(t *testing.T) {
 			linkTree(t, pristine, d.Root)
 			must.OK(t, service.give(d.Root, d.Root))
 			reached = false
-			plan := new(vfs.Plan)
-			plan.Add(vfs.Fault{Op: changing, After: step, Hook: func(vfs.Op, string) {
+			plan := new(simfs.Plan)
+			plan.Add(simfs.Fault{Op: changing, After: step, Hook: func(simfs.Op, string) {
 				if !reached {
 					reached = true
 					// At the first step, there is no staged directory yet.
@@ -50,7 +51,7 @@ func TestLateLinksChangeNoOtherFiles(t *testing.T) {
 					must.OK(t, os.Symlink(target, link))
 				}
 			}})
-			d.FS = vfs.WithFaults(&volatile{FS: vfs.OS()}, plan)
+			d.FS = simfs.WithFaults(&volatile{FS: vfs.OS()}, plan)
 			_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
 			if after := filesBelow(t, other.Root); !slices.Equal(before, after) || !reached && err != nil {
 				t.Fatalf("%s at step %d: got %v, and the other member has %q", link, step, err, after)

@@ -23,12 +23,13 @@ import (
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/probecases"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // changing has the operations that change a disk.
-const changing = vfs.OpCreate | vfs.OpRename | vfs.OpRemove | vfs.OpMkdir | vfs.OpSyncDir | vfs.OpSync | vfs.OpWrite | vfs.OpLock
+const changing = simfs.OpCreate | simfs.OpRename | simfs.OpRemove | simfs.OpMkdir | simfs.OpSyncDir | simfs.OpSync | simfs.OpWrite | simfs.OpLock
 
 // RunMember starts an embedded member, calls use, and closes the member. Package embed imports this package, so
 // member_test.go sets the function from outside.
@@ -106,13 +107,13 @@ func (v *volatile) SyncDir(dir string) error {
 
 // crashImages runs a command, and returns copies of disk as a kill or a power cut at each step would leave it.
 func crashImages(t *testing.T, disk string, command func(vfs.FS) error) (images []string) {
-	files, plan, store := &volatile{FS: vfs.OS()}, new(vfs.Plan), t.TempDir()
+	files, plan, store := &volatile{FS: vfs.OS()}, new(simfs.Plan), t.TempDir()
 	save := func() string {
 		images = append(images, filepath.Join(store, fmt.Sprint(len(images))))
 		linkTree(t, disk, images[len(images)-1])
 		return images[len(images)-1]
 	}
-	plan.Add(vfs.Fault{Op: changing &^ (vfs.OpWrite | vfs.OpSync), Hook: func(vfs.Op, string) {
+	plan.Add(simfs.Fault{Op: changing &^ (simfs.OpWrite | simfs.OpSync), Hook: func(simfs.Op, string) {
 		files.mu.Lock()
 		defer files.mu.Unlock()
 		save()
@@ -121,7 +122,7 @@ func crashImages(t *testing.T, disk string, command func(vfs.FS) error) (images 
 			must.OK(t, os.Rename(image+strings.TrimPrefix(r[1], disk), image+strings.TrimPrefix(r[0], disk)))
 		}
 	}})
-	must.OK(t, command(vfs.WithFaults(files, plan)))
+	must.OK(t, command(simfs.WithFaults(files, plan)))
 	if len(files.renames) > 0 {
 		t.Errorf("these renames are not durable: %q", files.renames)
 	}
@@ -191,9 +192,9 @@ func TestInterruptions(t *testing.T) {
 			}
 			for step, full := 0, true; full; step++ {
 				linkTree(t, pristine, disk)
-				plan := new(vfs.Plan)
-				hits := plan.Add(vfs.Fault{Op: changing, After: step, Err: syscall.ENOSPC})
-				if err := command(vfs.WithFaults(&volatile{FS: vfs.OS()}, plan)); err != nil && !errors.Is(err, syscall.ENOSPC) {
+				plan := new(simfs.Plan)
+				hits := plan.Add(simfs.Fault{Op: changing, After: step, Err: syscall.ENOSPC})
+				if err := command(simfs.WithFaults(&volatile{FS: vfs.OS()}, plan)); err != nil && !errors.Is(err, syscall.ENOSPC) {
 					t.Fatal(err)
 				}
 				full = hits() > 0
@@ -214,14 +215,14 @@ func TestResumeWaitsForTheDiskOfTheWAL(t *testing.T) {
 	d := datadir.Dir{Root: t.TempDir(), WAL: t.TempDir()}
 	putEmbedded(t, d)
 	old := filesBelow(t, d.WAL)
-	plan := new(vfs.Plan)
-	plan.Add(vfs.Fault{Op: vfs.OpSyncDir, Hook: func(vfs.Op, string) {
+	plan := new(simfs.Plan)
+	plan.Add(simfs.Fault{Op: simfs.OpSyncDir, Hook: func(simfs.Op, string) {
 		if !layout.MayExist(d.Member()) && !layout.MayExist(d.WAL+".away") {
 			must.OK(t, os.Rename(d.WAL, d.WAL+".away"))
 		}
 	}})
 	failing := d
-	failing.FS = vfs.WithFaults(vfs.OS(), plan)
+	failing.FS = simfs.WithFaults(vfs.OS(), plan)
 	for _, dir := range []datadir.Dir{failing, d} {
 		if _, err := Rebuild(t.Context(), machineAt(dir, nil), Options{Force: true}); err == nil {
 			t.Fatal("the command has succeeded without the disk")
@@ -257,10 +258,10 @@ func TestRepeatedCommandWithInvalidUTF8(t *testing.T) {
 	t.Run("after an interruption", func(t *testing.T) {
 		d := datadir.Dir{Root: t.TempDir(), WAL: filepath.Join(dir, "wal")}
 		putEmbedded(t, d)
-		plan := new(vfs.Plan)
-		plan.Add(vfs.Fault{Op: vfs.OpRename, Path: layout.JournalWALKept, Err: syscall.EIO})
+		plan := new(simfs.Plan)
+		plan.Add(simfs.Fault{Op: simfs.OpRename, Path: layout.JournalWALKept, Err: syscall.EIO})
 		failing := d
-		failing.FS = vfs.WithFaults(vfs.OS(), plan)
+		failing.FS = simfs.WithFaults(vfs.OS(), plan)
 		_, err := Rebuild(t.Context(), machineAt(failing, nil), Options{Force: true})
 		if !errors.Is(err, syscall.EIO) || layout.MayExist(d.Member()) {
 			t.Fatalf("the command was not interrupted between its moves: %v", err)

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -47,7 +48,7 @@ func TestOnlyAnOrderAgainstASuccessorIsAChoice(t *testing.T) {
 		"missing entries":     {record{Floor: 9}, "/archive", false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			files := vfs.NewMem()
+			files := simfs.NewMem()
 			must.OK(t, store(files, "/", x.rec))
 			must.Get(Overrule(files, "/"))(t)
 			if _, c := restarted(t, files, x.archive); (c != nil) != x.want {
@@ -62,7 +63,7 @@ func TestOnlyAnOrderAgainstASuccessorIsAChoice(t *testing.T) {
 
 func TestChoiceOutlastsRestartsUntilItIsSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		files := vfs.NewMem()
+		files := simfs.NewMem()
 		must.OK(t, store(files, "/", record{Conflict: conflictFrom(70)}))
 		must.Get(Overrule(files, "/"))(t)
 		want := Choice{Successor: 84, UnixMs: time.Now().UnixMilli(), Archive: "/archive"}
@@ -86,7 +87,7 @@ func TestChoiceOutlastsRestartsUntilItIsSettled(t *testing.T) {
 func TestNoChoiceWhileTheSuccessorHasALeader(t *testing.T) {
 	for _, phase := range []string{"led", "leaderless", "quarantined"} {
 		synctest.Test(t, func(t *testing.T) {
-			files := vfs.NewMem()
+			files := simfs.NewMem()
 			must.OK(t, store(files, "/", record{Conflict: conflictFrom(70)}))
 			must.Get(Overrule(files, "/"))(t)
 			det, c := restarted(t, files, "/archive", answer{URL: "silent"}, answerOf(2, "good", "led", true), answerOf(4, "successor", phase, true))

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -103,7 +104,7 @@ func (d slowDisk) Rename(from, to string) error {
 
 func TestTwinIsStoredBeforeItIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := slowDisk{vfs.NewMem(), make(chan struct{})}
+		disk := slowDisk{simfs.NewMem(), make(chan struct{})}
 		det, err := New(Options{
 			FS: disk, Dir: "/", Logger: zaptest.NewLogger(t),
 			Self: func() *peerInfo { return infoOf(1, "good", "led") }, Found: func(map[uint64][]string) {},

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -59,7 +60,7 @@ func run(t *testing.T, files vfs.FS, disk string, other *peerInfo) (*Detector, f
 func TestHeldUntilOverruled(t *testing.T) {
 	for want, disks := range map[Verdict][2]string{Join: {"sole copy", "good"}, Quarantine: {"good", "successor"}} {
 		synctest.Test(t, func(t *testing.T) {
-			files := vfs.NewMem()
+			files := simfs.NewMem()
 			life := func(other *peerInfo, want Verdict) {
 				t.Helper()
 				det, stop := run(t, files, disks[0], other)
@@ -87,7 +88,7 @@ func TestQuietTimeCountsAsListening(t *testing.T) {
 	for quiet, want := range map[time.Duration]time.Duration{0: listenTime, listenTime / 3: listenTime * 2 / 3, time.Minute: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			det, err := New(Options{
-				FS: vfs.NewMem(), Dir: "/", Listens: true, Tick: listenTime / 3, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
+				FS: simfs.NewMem(), Dir: "/", Listens: true, Tick: listenTime / 3, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
 				Self: func() *peerInfo { return infoOf(1, "sole copy", "starting") }, Quiet: func() time.Duration { return quiet },
 				Settled: func() bool { return true }, Found: func(map[uint64][]string) {},
 				Configured: func(context.Context) []Address { return nil },
@@ -110,7 +111,7 @@ func TestQuietTimeCountsAsListening(t *testing.T) {
 // Raft gets nothing from a leader without the committed entries, even before a round has found the fork.
 func TestLeaderWithoutCommittedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		det, stop := run(t, vfs.NewMem(), "good", infoOf(2, "forked", "starting"))
+		det, stop := run(t, simfs.NewMem(), "good", infoOf(2, "forked", "starting"))
 		defer stop()
 		for i, x := range []struct {
 			kind                       raftpb.MessageType
@@ -139,7 +140,7 @@ func TestLeaderWithoutCommittedEntries(t *testing.T) {
 // The only voter follows another leader only after it has compared their histories.
 func TestOnlyVoterDoubtsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		det, stop := run(t, vfs.NewMem(), "sole copy", infoOf(2, "good", "led"))
+		det, stop := run(t, simfs.NewMem(), "sole copy", infoOf(2, "good", "led"))
 		defer stop()
 		for from, answers := range map[uint64]bool{2: true, 3: false} {
 			for _, want := range []bool{false, answers} {
@@ -159,7 +160,7 @@ func TestNewMemberWaitsForAllAnswers(t *testing.T) {
 		leader := infoOf(2, "good", "led")
 		leader.Members[0].Name = ""
 		det, err := New(Options{
-			FS: vfs.NewMem(), Dir: "/member", Fresh: true, ElectionTimeout: time.Second,
+			FS: simfs.NewMem(), Dir: "/member", Fresh: true, ElectionTimeout: time.Second,
 			Self: func() *peerInfo { return infoOf(1, "wiped", "starting") }, Configured: func(context.Context) []Address { return nil },
 			Ask: func(_ context.Context, to Address, _ *peerpb.InfoRequest) (*peerInfo, error) {
 				if to.Member == 3 {

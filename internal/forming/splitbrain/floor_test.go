@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -24,7 +25,7 @@ func meet(t *testing.T, files vfs.FS, other *peerInfo, want Verdict) {
 func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
 	for _, floorFirst := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			files, newer := vfs.NewMem(), infoOf(2, "good", "starting")
+			files, newer := simfs.NewMem(), infoOf(2, "good", "starting")
 			if floorFirst {
 				meet(t, files, newer, Join)
 			}
@@ -51,7 +52,7 @@ func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
 // An operator overrules all members at once. This one learns of the order to another member before it sees its own.
 func TestSimultaneousOrdersKeepTheFloor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		files, drill := vfs.NewMem(), infoOf(2, "successor", "led")
+		files, drill := simfs.NewMem(), infoOf(2, "successor", "led")
 		meet(t, files, infoOf(2, "good", "starting"), Join)
 		meet(t, files, drill, Quarantine)
 

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 func TestSuccessorsElsewhere(t *testing.T) {
@@ -51,7 +51,7 @@ func TestSuccessorsElsewhere(t *testing.T) {
 // A member waits for its archive only for a while. Once it is quarantined, it stays so without the archive.
 func TestStartWithArchive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		files, late := vfs.NewMem(), []Successor{{Origin: 84, Here: true}}
+		files, late := simfs.NewMem(), []Successor{{Origin: 84, Here: true}}
 		life := func(what string, answerAfter time.Duration, successors []Successor, admittedAfter time.Duration) {
 			t.Helper()
 			det, err := New(Options{

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // No data file replaces that of a quarantined member, and only the leader's replaces that of another member.
@@ -23,7 +23,7 @@ func TestVouchRefusesWithoutComparing(t *testing.T) {
 		"leads itself":   {"good", 1, "does not follow the sender"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			det, stop := run(t, vfs.NewMem(), "good", infoOf(2, c.other, "led"))
+			det, stop := run(t, simfs.NewMem(), "good", infoOf(2, c.other, "led"))
 			defer stop()
 			if err := det.Vouch(t.Context(), c.sender); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: got %v", name, err)
@@ -33,7 +33,7 @@ func TestVouchRefusesWithoutComparing(t *testing.T) {
 }
 
 func TestConflictWithoutPeerInfoIsDamage(t *testing.T) {
-	files := vfs.NewMem()
+	files := simfs.NewMem()
 	must.OK(t, files.MkdirAll("/member"))
 	must.OK(t, statefile.Write(files, filepath.Join("/member", recordFile), unchecked{Conflict: new(answer)}))
 	if _, err := load(files, "/member"); err == nil || !strings.Contains(err.Error(), "does not describe the other") {

@@ -16,13 +16,13 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // changes are the operations that change a disk.
-const changes = vfs.OpCreate | vfs.OpRename | vfs.OpRemove | vfs.OpMkdir | vfs.OpSyncDir | vfs.OpWrite | vfs.OpSync | vfs.OpPreallocate | vfs.OpLock
+const changes = simfs.OpCreate | simfs.OpRename | simfs.OpRemove | simfs.OpMkdir | simfs.OpSyncDir | simfs.OpWrite | simfs.OpSync | simfs.OpPreallocate | simfs.OpLock
 
 func wantError(t *testing.T, err error, text string) {
 	t.Helper()
@@ -47,7 +47,7 @@ func TestFaultAtEveryOperation(t *testing.T) {
 				t.Run(fmt.Sprintf("%s/%s/%d", role, kind, after), func(t *testing.T) {
 					w := newWorld(t, 2, victim/2, (after+times)%2 == 0)
 					m := w.machines[victim]
-					hits := m.faults.Add(vfs.Fault{Op: changes, After: after, Times: times, Err: syscall.ENOSPC, Short: 7})
+					hits := m.faults.Add(simfs.Fault{Op: changes, After: after, Times: times, Err: syscall.ENOSPC, Short: 7})
 					if err := rounds(w.machines, nil); err != nil && !errors.Is(err, syscall.ENOSPC) {
 						t.Fatalf("the error hides its cause: %v", err)
 					}
@@ -79,7 +79,7 @@ func TestRandomCrashes(t *testing.T) {
 				case p < 3:
 					m.kill()
 				case p < 6:
-					m.faults.Add(vfs.Fault{Op: changes, After: r.IntN(20), Err: syscall.EIO})
+					m.faults.Add(simfs.Fault{Op: changes, After: r.IntN(20), Err: syscall.EIO})
 				case p < 10:
 					m.kill()
 					if _, err := Abort(m.dir.Dir, false); err == nil {
@@ -187,7 +187,7 @@ func TestAbort(t *testing.T) {
 			wantError(t, err, "has agreed")
 		}
 		for after := 0; err != nil; after++ {
-			m.faults.Add(vfs.Fault{Op: changes, After: after, Err: syscall.EIO})
+			m.faults.Add(simfs.Fault{Op: changes, After: after, Err: syscall.EIO})
 			if _, err = Abort(m.dir.Dir, s == bound); !errors.Is(err, syscall.EIO) {
 				must.OK(t, err)
 			}

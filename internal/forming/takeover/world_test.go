@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -44,7 +45,7 @@ type machine struct {
 	id       member.ID
 	dir      dir
 	disk     *disk
-	faults   vfs.Plan
+	faults   simfs.Plan
 	original map[string]string // etcd's files
 	last     position
 	without  []string
@@ -60,7 +61,7 @@ func newWorld(t *testing.T, voters, learners int, ownWAL bool) *world {
 	for i := range voters + learners {
 		m := &machine{w: w, id: member.ID(i + 1), last: position{10, 3}, disk: &disk{FS: vfs.OS(), dirty: map[string]bool{}}}
 		name, top := fmt.Sprint("m", i+1), t.TempDir()
-		m.dir = dir{datadir.Dir{Root: filepath.Join(top, "data"), FS: vfs.WithFaults(m.disk, &m.faults)}}
+		m.dir = dir{datadir.Dir{Root: filepath.Join(top, "data"), FS: simfs.WithFaults(m.disk, &m.faults)}}
 		if ownWAL {
 			m.dir.WAL = filepath.Join(top, "wal")
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/server"
 )
 
@@ -289,7 +289,7 @@ func (u *archiving) jump(by time.Duration) {
 func (u *archiving) loseHeldEntries() {
 	u.mayGap = true
 	for _, m := range u.all() {
-		m.set(func() { m.plan.Add(vfs.Fault{Op: vfs.OpRead, Path: "*.held", Err: syscall.EIO}) })
+		m.set(func() { m.plan.Add(simfs.Fault{Op: simfs.OpRead, Path: "*.held", Err: syscall.EIO}) })
 	}
 	u.outage()
 }

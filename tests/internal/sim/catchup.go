@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 )
@@ -191,7 +192,9 @@ func (u *catchUp) wantNothingHeld(why string) {
 
 // onHeldReads makes the reads of held segments call hook, in this life of a member.
 func (m *member) onHeldReads(hook func()) {
-	m.set(func() { m.plan.Add(vfs.Fault{Op: vfs.OpRead, Path: "*.held", Hook: func(vfs.Op, string) { hook() }}) })
+	m.set(func() {
+		m.plan.Add(simfs.Fault{Op: simfs.OpRead, Path: "*.held", Hook: func(simfs.Op, string) { hook() }})
+	})
 }
 
 // reboot checks that a member gets entries, also over a bad network.

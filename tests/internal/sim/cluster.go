@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	members "github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 )
 
@@ -98,7 +98,7 @@ func (c *cluster) newMember(dir string, identify func(*member)) *member {
 	m := &member{c: c, i: i, name: fmt.Sprintf("m%d", i+1), url: peerURL(i), standing: belongs, tick: c.shape.ticks[i%len(c.shape.ticks)]}
 	m.dir = filepath.Join(dir, m.name)
 	m.rng = rand.New(rand.NewPCG(c.seed, uint64(1000+i)))
-	m.turn, m.mem, m.plan = make(chan struct{}, 1), vfs.NewMem(), &vfs.Plan{}
+	m.turn, m.mem, m.plan = make(chan struct{}, 1), simfs.NewMem(), &simfs.Plan{}
 	identify(m)
 	c.members = append(c.members, m)
 	return m

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -55,7 +56,7 @@ func copyDir(src vfs.FS, from string, dst vfs.FS, to string) error {
 		err = errors.Join(err, copyBetween(src, filepath.Join(from, name), dst, filepath.Join(to, name)))
 	}
 	for dir, last := to, ""; dir != last; dir, last = filepath.Dir(dir), dir {
-		if _, simulated := dst.(*vfs.Mem); simulated {
+		if _, simulated := dst.(*simfs.Mem); simulated {
 			err = errors.Join(err, dst.SyncDir(dir))
 		}
 	}
@@ -81,7 +82,7 @@ func copyBetween(src vfs.FS, from string, dst vfs.FS, to string) error {
 
 // diskCopy is a copy of all files of a member.
 type diskCopy struct {
-	mem       *vfs.Mem
+	mem       *simfs.Mem
 	memberDir string // in mem
 	data      string // directory with the data file
 }

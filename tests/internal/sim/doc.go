@@ -7,10 +7,10 @@
 //   - A run ([Run]) is one seed. It consists of a shape (number of members, speed of clocks and
 //     disks, sizes), a [Plan] of faults, and a workload. It must run in a bubble of
 //     testing/synctest.
-//   - A member is a server.Node, over several lives. Its WAL is on a vfs.Mem. Its data file is on
+//   - A member is a server.Node, over several lives. Its WAL is on a simfs.Mem. Its data file is on
 //     the operating system's files, because bbolt needs them. After a crash, the next life starts
 //     with a copy of the data directory at that moment. Its WAL is what a power failure
-//     (vfs.Mem.Crash) or a killed process (Kill) leaves.
+//     (simfs.Mem.Crash) or a killed process (Kill) leaves.
 //   - The network replaces package peer through server.Config.NewTransport. It encodes and decodes
 //     each message like the product. It loses, duplicates, delays and reorders messages. Only
 //     forwarded proposals are never duplicated: the product's streams deliver once, and Raft would

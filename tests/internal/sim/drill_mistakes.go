@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 	offline "github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/server"
@@ -213,7 +214,7 @@ func (d *drill) byRecover(m *member) {
 	// Without Force, the tool would call the other members over the real network.
 	r := offline.Recovery{To: dir, Force: true}
 	_, _, err := r.Run(context.Background())
-	m.set(func() { m.mem = vfs.NewMem() })
+	m.set(func() { m.mem = simfs.NewMem() })
 	d.must(errors.Join(err, os.Rename(dir.WALDir(), m.walDir()), m.moveDisk(vfs.OS(), m.mem)))
 }
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -77,7 +77,7 @@ func (m *member) refuse() {
 }
 
 // damageWAL damages a WAL like a bad disk, and returns a description of what it did.
-func damageWAL(fs *vfs.Mem, dir string, r *rand.Rand) (string, error) {
+func damageWAL(fs *simfs.Mem, dir string, r *rand.Rand) (string, error) {
 	w, err := readWAL(fs, dir)
 	if err != nil {
 		return "", err
@@ -127,7 +127,7 @@ type writtenFile struct {
 }
 
 // readWAL reads a WAL.
-func readWAL(fs *vfs.Mem, dir string) (*written, error) {
+func readWAL(fs *simfs.Mem, dir string) (*written, error) {
 	w := &written{fs: memFS{fs}}
 	names, err := fs.List(dir)
 	if err != nil {
@@ -201,7 +201,7 @@ func (w *written) place(r *rand.Rand, last int) (writtenFile, int) {
 }
 
 // memFS is a file system on which parts of files are overwritten.
-type memFS struct{ *vfs.Mem }
+type memFS struct{ *simfs.Mem }
 
 func (fs memFS) write(name string, data []byte, at int) error {
 	f, err := fs.OpenReadWrite(name)
@@ -212,7 +212,7 @@ func (fs memFS) write(name string, data []byte, at int) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-func readFile(fs *vfs.Mem, name string) ([]byte, error) {
+func readFile(fs *simfs.Mem, name string) ([]byte, error) {
 	f, err := fs.Open(name)
 	if err != nil {
 		return nil, err
@@ -240,7 +240,7 @@ func (k walContents) last() string {
 }
 
 // recovered opens a copy of a WAL and returns its contents.
-func recovered(fs *vfs.Mem, dir string) (k walContents, err error) {
+func recovered(fs *simfs.Mem, dir string) (k walContents, err error) {
 	log, rec, err := wal.Open(fs.Kill(), dir, wal.Options{})
 	if err != nil {
 		return k, err

@@ -8,16 +8,16 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testseed"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
 
 // newWAL returns a file system with a WAL of the given number of entries, of which the last ones were written at once.
 // Most writes are flushed only with a later one, and records have different sizes.
-func newWAL(t *testing.T, entries, last uint64) *vfs.Mem {
+func newWAL(t *testing.T, entries, last uint64) *simfs.Mem {
 	t.Helper()
-	fs := vfs.NewMem()
+	fs := simfs.NewMem()
 	log, err := wal.Create(fs, "/wal", wal.Metadata{MemberID: 1, ClusterID: 2}, wal.Options{SegmentBytes: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/verify"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 )
 
@@ -43,10 +43,10 @@ type member struct {
 
 	mu  sync.Mutex // guards the fields below
 	url string     // peer URL of the next life
-	mem *vfs.Mem   // holds the WAL over all lives
+	mem *simfs.Mem // holds the WAL over all lives
 	// refused is the damaged WAL for refuse, or nil. Another start before that uses the undamaged one.
-	refused  *vfs.Mem
-	plan     *vfs.Plan // disk faults of this life
+	refused  *simfs.Mem
+	plan     *simfs.Plan // disk faults of this life
 	node     *server.Node
 	endpoint *endpoint
 	ctx      context.Context // ends with this life
@@ -104,7 +104,7 @@ func (m *member) config(others string) server.Config {
 		},
 		CommitBy: m.commitBy(m.lives), Verify: check,
 		AuthToken: "simple", AuthTokenTTL: tokenTTL, BcryptCost: 4, OutcomeBytes: outcomeBytes(c.seed),
-		FS: vfs.WithFaults(m.mem, m.plan), Logger: zap.New(&logCore{c.timeline, m.name, m.onLogLine, nil}),
+		FS: simfs.WithFaults(m.mem, m.plan), Logger: zap.New(&logCore{c.timeline, m.name, m.onLogLine, nil}),
 	}
 	if (c.seed+uint64(m.i))%4 != 0 { // the others read all rows at each start
 		cfg.SaveIndexBytes = 1
@@ -123,7 +123,7 @@ func (m *member) config(others string) server.Config {
 		}
 	}
 	if m.volume != nil {
-		cfg.DataDir, cfg.WALDir, cfg.FS = m.volume.dir.Root, m.volume.dir.WAL, vfs.WithFaults(m.volume, m.plan)
+		cfg.DataDir, cfg.WALDir, cfg.FS = m.volume.dir.Root, m.volume.dir.WAL, simfs.WithFaults(m.volume, m.plan)
 	}
 	if m.flags != nil {
 		m.flags(&cfg)
@@ -144,7 +144,7 @@ func (m *member) start() error {
 		m.mu.Unlock()
 		return nil
 	}
-	m.plan, m.sick, m.cutCommit, m.full = &vfs.Plan{}, false, false, false
+	m.plan, m.sick, m.cutCommit, m.full = &simfs.Plan{}, false, false, false
 	m.opening, m.endpoint, m.refused = true, nil, nil
 	life, cfg := m.lives, m.config(others)
 	m.slowDown()
@@ -184,24 +184,24 @@ func (m *member) start() error {
 
 // slowDown makes operations of the disk take time, so that a power failure can happen during them.
 func (m *member) slowDown() {
-	m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) {
+	m.plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(simfs.Op, string) {
 		m.stalls.wal.wait()
 		time.Sleep(time.Duration(m.stalls.flush.Load()))
 	}})
-	m.slowOp(vfs.OpSync|vfs.OpSyncDir, m.c.shape.slowDisk)
-	m.slowOp(vfs.OpRemove, m.c.shape.slowFiles)
+	m.slowOp(simfs.OpSync|simfs.OpSyncDir, m.c.shape.slowDisk)
+	m.slowOp(simfs.OpRemove, m.c.shape.slowFiles)
 	if m.c.shape.scaled {
 		m.delayFlushes()
 	}
 }
 
-func (m *member) slowOp(op vfs.Op, slowest time.Duration) {
+func (m *member) slowOp(op simfs.Op, slowest time.Duration) {
 	if slowest == 0 {
 		return
 	}
 	rng := rand.New(rand.NewPCG(m.c.seed, uint64(100*m.i+m.lives)))
 	var mu sync.Mutex
-	m.plan.Add(vfs.Fault{Op: op, Hook: func(vfs.Op, string) {
+	m.plan.Add(simfs.Fault{Op: op, Hook: func(simfs.Op, string) {
 		mu.Lock()
 		took := time.Duration(rng.Int64N(int64(slowest)))
 		mu.Unlock()
@@ -286,7 +286,7 @@ func (m *member) watchEnd(n *server.Node) {
 
 // downLocked ends a life and prepares the files of the next: the WAL in mem, and a copy of the data
 // directory.
-func (m *member) downLocked(mem *vfs.Mem) {
+func (m *member) downLocked(mem *simfs.Mem) {
 	if m.endpoint != nil {
 		m.endpoint.off()
 	}
@@ -323,7 +323,7 @@ func (m *member) cutLocked(kill bool) {
 		return
 	}
 	n := m.node
-	m.plan.Add(vfs.Fault{Op: vfs.OpAny &^ vfs.OpClose, Err: errPowerOff}) // the remaining operations of the dying node have no effect
+	m.plan.Add(simfs.Fault{Op: simfs.OpAny &^ simfs.OpClose, Err: errPowerOff}) // the remaining operations of the dying node have no effect
 	if kill {
 		m.c.timeline.add(m.name, "killed")
 		m.downLocked(m.mem.Kill())
@@ -345,7 +345,7 @@ func (m *member) cutLocked(kill bool) {
 
 // cutDuring makes the member lose power during the k-th operation of the given kind on the WAL,
 // counted from now.
-func (m *member) cutDuring(op vfs.Op, k int) {
+func (m *member) cutDuring(op simfs.Op, k int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.up {
@@ -355,10 +355,10 @@ func (m *member) cutDuring(op vfs.Op, k int) {
 }
 
 // cutDuringLocked is like cutDuring, also for a life that is about to begin. The caller holds mu.
-func (m *member) cutDuringLocked(op vfs.Op, k int) {
+func (m *member) cutDuringLocked(op simfs.Op, k int) {
 	m.sick = true
 	life := m.lives
-	m.plan.Add(vfs.Fault{Op: op, After: k, Times: 1, Err: errPowerOff, Hook: func(vfs.Op, string) {
+	m.plan.Add(simfs.Fault{Op: op, After: k, Times: 1, Err: errPowerOff, Hook: func(simfs.Op, string) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.lives == life { // false for an earlier node that still tries to write
@@ -378,7 +378,7 @@ func (m *member) cutAtCommit(written bool) {
 }
 
 // fail adds a disk fault to this life.
-func (m *member) fail(f vfs.Fault) {
+func (m *member) fail(f simfs.Fault) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.up {

@@ -13,13 +13,13 @@ import (
 	asking "github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/order"
 	"github.com/coordd/coordd/internal/forming/rebuild"
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/server"
 )
 
 const (
 	// durableSteps are the file operations during which a member may lose power.
-	durableSteps = vfs.OpRename | vfs.OpSyncDir | vfs.OpSync
+	durableSteps = simfs.OpRename | simfs.OpSyncDir | simfs.OpSync
 	// maxDurableSteps is about their number from the start of a member with an order until it serves.
 	maxDurableSteps = 60
 	// joinTime is enough for a member to join a cluster that admits it.

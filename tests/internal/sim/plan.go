@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/retention"
 )
@@ -335,9 +336,9 @@ func (c *cluster) begin(i int, f Fault) {
 	if len(struck) > 0 {
 		m = struck[0]
 	}
-	op := vfs.OpWrite
+	op := simfs.OpWrite
 	if f.Sync {
-		op = vfs.OpSync
+		op = simfs.OpSync
 	}
 	switch f.Kind {
 	case Weather:
@@ -375,16 +376,16 @@ func (c *cluster) begin(i int, f Fault) {
 			m.cut(false)
 		}
 	case SyncFails:
-		m.fail(vfs.Fault{Op: vfs.OpSync, After: f.Count, Times: 1, Err: syscall.EIO})
+		m.fail(simfs.Fault{Op: simfs.OpSync, After: f.Count, Times: 1, Err: syscall.EIO})
 	case DiskFull:
 		if f.Count%3 == 0 { // the WAL has a disk of its own
 			m.fill()
 			return
 		}
-		m.fail(vfs.Fault{Op: vfs.OpWrite, Times: 1, Short: f.Count % 10 * vfs.SectorSize, Err: syscall.ENOSPC}) // the last space
-		m.fail(vfs.Fault{Op: vfs.OpWrite | vfs.OpCreate | vfs.OpPreallocate, Err: syscall.ENOSPC})
+		m.fail(simfs.Fault{Op: simfs.OpWrite, Times: 1, Short: f.Count % 10 * vfs.SectorSize, Err: syscall.ENOSPC}) // the last space
+		m.fail(simfs.Fault{Op: simfs.OpWrite | simfs.OpCreate | simfs.OpPreallocate, Err: syscall.ENOSPC})
 	case TornWrite:
-		m.fail(vfs.Fault{Op: vfs.OpWrite, After: f.Count, Err: syscall.EIO, Torn: func(sector int) bool { return (sector+f.Count)%2 == 0 }})
+		m.fail(simfs.Fault{Op: simfs.OpWrite, After: f.Count, Err: syscall.EIO, Torn: func(sector int) bool { return (sector+f.Count)%2 == 0 }})
 	case Restart:
 		m.stop()
 	case Transfer:

@@ -15,6 +15,7 @@ import (
 	disklayout "github.com/coordd/coordd/internal/disk/layout"
 	asking "github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 )
@@ -164,7 +165,7 @@ func (u *rebuilder) adopt(s *station, kept []string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mem = vfs.NewMem()
+	s.mem = simfs.NewMem()
 	u.must(copyFiles(s.disk.Snap(), filepath.Join(s.memberDir(), "snap")))
 	u.must(copyDir(vfs.OS(), s.disk.Member(), s.mem, s.memberDir()))
 	u.must(copyDir(vfs.OS(), s.disk.WALDir(), s.mem, s.walDir()))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/snapshot"
@@ -134,10 +135,10 @@ func save(ctx context.Context, n *server.Node, path string) error {
 
 // restore creates the files of a member from a snapshot. The first attempt may be cut short.
 func (m *member) restore(file string, rng *rand.Rand) error {
-	plan := &vfs.Plan{}
-	plan.Add(vfs.Fault{Op: vfs.OpAny, After: rng.IntN(30), Times: 1, Err: errPowerOff})
+	plan := &simfs.Plan{}
+	plan.Add(simfs.Fault{Op: simfs.OpAny, After: rng.IntN(30), Times: 1, Err: errPowerOff})
 	r := snapshot.Restoring{
-		Path: file, Dir: datadir.Dir{Root: m.dataDir(m.lives), WAL: m.walDir(), FS: vfs.WithFaults(vfs.OS(), plan)},
+		Path: file, Dir: datadir.Dir{Root: m.dataDir(m.lives), WAL: m.walDir(), FS: simfs.WithFaults(vfs.OS(), plan)},
 		Name: m.name, PeerURLs: []string{m.url}, Cluster: m.c.initial, Token: "sim",
 	}
 	made, err := snapshot.Restore(context.Background(), r)

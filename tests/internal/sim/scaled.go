@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 )
 
@@ -39,7 +39,7 @@ func (c *cluster) scaleDown(o *backend.Options) {
 // delayFlushes makes every eighth fsync of this life slower than usual, as bulk work on the same disk would.
 func (m *member) delayFlushes() {
 	var flushes atomic.Int64
-	m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) {
+	m.plan.Add(simfs.Fault{Op: simfs.OpSync, Hook: func(simfs.Op, string) {
 		if flushes.Add(1)%8 == 0 {
 			time.Sleep(m.c.shape.slowDisk + 5*time.Millisecond)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/internal/test/simfs"
 )
 
 // wipe kills a member and deletes all its files, if the cluster can do without it. The member has
@@ -31,7 +31,7 @@ func (m *member) wipe() {
 
 // deleteFiles deletes all files of a member that is down. The caller holds mu.
 func (m *member) deleteFiles() {
-	m.mem, m.refused, m.refuses = vfs.NewMem(), nil, false
+	m.mem, m.refused, m.refuses = simfs.NewMem(), nil, false
 	if err := os.RemoveAll(m.dataDir(m.lives)); err != nil {
 		m.c.violate("sim: %v", err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -182,15 +183,15 @@ func TestUnreadableDirectory(t *testing.T) {
 // nothing yet that would keep a new member from replacing it.
 func TestFailedReadCreatesNoMember(t *testing.T) {
 	t.Parallel()
-	cfg, disk := founder(t), vfs.NewMem()
+	cfg, disk := founder(t), simfs.NewMem()
 	cfg.Dir.FS = disk
 	want := startOnce(t, cfg).Meta
 	cfg.ClusterToken = "other" // a new member would get other ids
 	for _, failure := range []error{syscall.EIO, syscall.EACCES} {
 		for after, done := 0, false; !done; after++ {
-			faults := new(vfs.Plan)
-			hits := faults.Add(vfs.Fault{Op: vfs.OpList | vfs.OpStat | vfs.OpOpen | vfs.OpRead, After: after, Times: 1, Err: failure})
-			cfg.Dir.FS = vfs.WithFaults(disk, faults)
+			faults := new(simfs.Plan)
+			hits := faults.Add(simfs.Fault{Op: simfs.OpList | simfs.OpStat | simfs.OpOpen | simfs.OpRead, After: after, Times: 1, Err: failure})
+			cfg.Dir.FS = simfs.WithFaults(disk, faults)
 			if s, err := start(t, cfg); err == nil {
 				must.OK(t, s.Close())
 			} else if hits() == 0 {
@@ -235,13 +236,13 @@ func TestOwnID(t *testing.T) {
 		}
 	}
 
-	faults := new(vfs.Plan)
-	cfg.Dir.FS = vfs.WithFaults(vfs.OS(), faults)
-	faults.Add(vfs.Fault{Op: vfs.OpRead, Path: "founding", FlipBits: []int64{100}})
+	faults := new(simfs.Plan)
+	cfg.Dir.FS = simfs.WithFaults(vfs.OS(), faults)
+	faults.Add(simfs.Fault{Op: simfs.OpRead, Path: "founding", FlipBits: []int64{100}})
 	if startOnce(t, cfg).OwnID {
 		t.Error("a damaged file counts")
 	}
-	faults.Add(vfs.Fault{Op: vfs.OpOpen, Path: "founding", Err: syscall.EIO})
+	faults.Add(simfs.Fault{Op: simfs.OpOpen, Path: "founding", Err: syscall.EIO})
 	if _, err := start(t, cfg); !errors.Is(err, syscall.EIO) {
 		t.Errorf("with a file that cannot be read: %v", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/founding"
 )
@@ -16,10 +17,10 @@ import (
 // with that state, so a power cut must not undo it.
 func TestFoundingStateIsDurableBeforeAnswers(t *testing.T) {
 	t.Parallel()
-	cfg, disk, faults := founder(t), vfs.NewMem(), new(vfs.Plan)
-	cfg.Join, cfg.Expect, cfg.Network, cfg.Dir.FS = cfg.PeerURLs, 1, new(alone), vfs.WithFaults(disk, faults)
-	faults.Add(vfs.Fault{Op: vfs.OpRename, Path: "founding", Hook: func(vfs.Op, string) {
-		faults.Add(vfs.Fault{Op: vfs.OpSyncDir, Err: syscall.EIO})
+	cfg, disk, faults := founder(t), simfs.NewMem(), new(simfs.Plan)
+	cfg.Join, cfg.Expect, cfg.Network, cfg.Dir.FS = cfg.PeerURLs, 1, new(alone), simfs.WithFaults(disk, faults)
+	faults.Add(simfs.Fault{Op: simfs.OpRename, Path: "founding", Hook: func(simfs.Op, string) {
+		faults.Add(simfs.Fault{Op: simfs.OpSyncDir, Err: syscall.EIO})
 	}})
 	if _, err := start(t, cfg); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
@@ -46,7 +47,7 @@ func TestFoundingStateIsDurableBeforeAnswers(t *testing.T) {
 func TestSettle(t *testing.T) {
 	t.Parallel()
 	for _, walDir := range []string{"", "/elsewhere"} {
-		disk := vfs.NewMem()
+		disk := simfs.NewMem()
 		d := datadir.Dir{Root: "/data", WAL: walDir, FS: disk}
 		must.OK(t, errors.Join(disk.MkdirAll(d.Snap()), disk.MkdirAll(d.WALDir())))
 		must.OK(t, settle(d, disk)) // without a data file

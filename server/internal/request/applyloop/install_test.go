@@ -13,8 +13,8 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snap"
 )
 
@@ -48,7 +48,7 @@ func (noMeter) Installing(bool) {}
 
 // A defragmentation ends by renaming its copy. That must not happen after a snapshot has taken the name.
 func TestSnapshotEndsDefragmentation(t *testing.T) {
-	files, err := snap.Open(vfs.NewMem(), "/", snap.Options{})
+	files, err := snap.Open(simfs.NewMem(), "/", snap.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

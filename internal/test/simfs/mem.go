@@ -1,4 +1,4 @@
-package vfs
+package simfs
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 var (
@@ -33,8 +35,8 @@ func NewMem() *Mem {
 }
 
 var (
-	_ FS   = (*Mem)(nil)
-	_ File = (*memFile)(nil)
+	_ vfs.FS   = (*Mem)(nil)
+	_ vfs.File = (*memFile)(nil)
 )
 
 // memDir is a directory: its present names, its names as of the last SyncDir, and the changes since
@@ -122,12 +124,12 @@ func (m *Mem) fileLocked(op, name string) (*memData, error) {
 }
 
 // Open implements FS.
-func (m *Mem) Open(name string) (File, error) { return m.open(name, false) }
+func (m *Mem) Open(name string) (vfs.File, error) { return m.open(name, false) }
 
 // OpenReadWrite implements FS.
-func (m *Mem) OpenReadWrite(name string) (File, error) { return m.open(name, true) }
+func (m *Mem) OpenReadWrite(name string) (vfs.File, error) { return m.open(name, true) }
 
-func (m *Mem) open(name string, write bool) (File, error) {
+func (m *Mem) open(name string, write bool) (vfs.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	data, err := m.fileLocked("open", name)
@@ -143,7 +145,7 @@ func (m *Mem) open(name string, write bool) (File, error) {
 }
 
 // Create implements FS.
-func (m *Mem) Create(name string) (File, error) {
+func (m *Mem) Create(name string) (vfs.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	d, base, err := m.parentLocked("create", name)
@@ -260,17 +262,17 @@ func (m *Mem) SyncDir(dir string) error {
 }
 
 // Stat implements FS.
-func (m *Mem) Stat(name string) (Info, error) {
+func (m *Mem) Stat(name string) (vfs.Info, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, err := m.dirLocked("stat", parts(name), name); err == nil {
-		return Info{Dir: true}, nil
+		return vfs.Info{Dir: true}, nil
 	}
 	data, err := m.fileLocked("stat", name)
 	if err != nil {
-		return Info{}, err
+		return vfs.Info{}, err
 	}
-	return Info{Size: int64(len(data.bytes))}, nil
+	return vfs.Info{Size: int64(len(data.bytes))}, nil
 }
 
 // Free implements FS. The memory has no limit.
@@ -286,7 +288,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	}
 	key := strings.Join(parts(name), "/")
 	if _, held := m.locks[key]; held {
-		return nil, pathErr("lock", name, ErrLocked)
+		return nil, pathErr("lock", name, vfs.ErrLocked)
 	}
 	if _, ok := d.names[base]; !ok {
 		d.change(memChange{bind: base, node: newMemData()})

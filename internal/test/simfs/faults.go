@@ -1,9 +1,11 @@
-package vfs
+package simfs
 
 import (
 	"io"
 	"path/filepath"
 	"sync"
+
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Op is a kind of operation. Several are combined with |.
@@ -136,19 +138,19 @@ func (p *Plan) check(op Op, name string) error {
 }
 
 // WithFaults returns base with the faults of plan.
-func WithFaults(base FS, plan *Plan) FS { return &faultFS{base, plan} }
+func WithFaults(base vfs.FS, plan *Plan) vfs.FS { return &faultFS{base, plan} }
 
 type faultFS struct {
-	base FS
+	base vfs.FS
 	plan *Plan
 }
 
 var (
-	_ FS   = (*faultFS)(nil)
-	_ File = (*faultFile)(nil)
+	_ vfs.FS   = (*faultFS)(nil)
+	_ vfs.File = (*faultFile)(nil)
 )
 
-func (f *faultFS) open(op Op, name string, open func(string) (File, error)) (File, error) {
+func (f *faultFS) open(op Op, name string, open func(string) (vfs.File, error)) (vfs.File, error) {
 	if err := f.plan.check(op, name); err != nil {
 		return nil, err
 	}
@@ -159,13 +161,13 @@ func (f *faultFS) open(op Op, name string, open func(string) (File, error)) (Fil
 	return &faultFile{File: file, name: name, plan: f.plan}, nil
 }
 
-func (f *faultFS) Open(name string) (File, error) { return f.open(OpOpen, name, f.base.Open) }
+func (f *faultFS) Open(name string) (vfs.File, error) { return f.open(OpOpen, name, f.base.Open) }
 
-func (f *faultFS) OpenReadWrite(name string) (File, error) {
+func (f *faultFS) OpenReadWrite(name string) (vfs.File, error) {
 	return f.open(OpOpen, name, f.base.OpenReadWrite)
 }
 
-func (f *faultFS) Create(name string) (File, error) { return f.open(OpCreate, name, f.base.Create) }
+func (f *faultFS) Create(name string) (vfs.File, error) { return f.open(OpCreate, name, f.base.Create) }
 
 func (f *faultFS) Rename(from, to string) error {
 	if err := f.plan.check(OpRename, to); err != nil {
@@ -204,9 +206,9 @@ func (f *faultFS) SyncDir(dir string) error {
 
 func (f *faultFS) Free(dir string) (int64, error) { return f.base.Free(dir) }
 
-func (f *faultFS) Stat(name string) (Info, error) {
+func (f *faultFS) Stat(name string) (vfs.Info, error) {
 	if err := f.plan.check(OpStat, name); err != nil {
-		return Info{}, err
+		return vfs.Info{}, err
 	}
 	return f.base.Stat(name)
 }
@@ -220,7 +222,7 @@ func (f *faultFS) Lock(name string) (io.Closer, error) {
 
 // faultFile is an open file with faults. Close always closes the underlying file.
 type faultFile struct {
-	File
+	vfs.File
 	name string
 	plan *Plan
 }
@@ -261,10 +263,10 @@ func (f *faultFile) WriteSync(p []byte, off int64) (int, error) { return writeTh
 
 // writeTorn writes the sectors chosen by Torn and returns the planned error.
 func (f *faultFile) writeTorn(a *armed, p []byte, off int64) error {
-	first := off / SectorSize
+	first := off / vfs.SectorSize
 	for at := int64(0); at < int64(len(p)); {
-		sector := (off + at) / SectorSize
-		end := min((sector+1)*SectorSize-off, int64(len(p)))
+		sector := (off + at) / vfs.SectorSize
+		end := min((sector+1)*vfs.SectorSize-off, int64(len(p)))
 		if a.Torn(int(sector - first)) {
 			if _, err := f.File.WriteAt(p[at:end], off+at); err != nil {
 				return err

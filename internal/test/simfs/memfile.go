@@ -1,11 +1,14 @@
-package vfs
+package simfs
 
 import (
 	"errors"
 	"io"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 var (
@@ -29,7 +32,7 @@ func newMemData() *memData { return &memData{older: make(map[int64][][]byte)} }
 
 // remember saves the states of the sectors that overlap [off, off+n), before they are changed.
 func (d *memData) remember(off, n int64) {
-	for s := off / SectorSize; s*SectorSize < off+n; s++ {
+	for s := off / vfs.SectorSize; s*vfs.SectorSize < off+n; s++ {
 		states := d.older[s]
 		if len(states) == maxVersions {
 			states = slices.Delete(states, 1, 2) // keeps the synced state
@@ -40,7 +43,7 @@ func (d *memData) remember(off, n int64) {
 
 // sector returns a copy of a sector, or nil if it is all zeros.
 func (d *memData) sector(s int64) []byte {
-	from, to := s*SectorSize, (s+1)*SectorSize
+	from, to := s*vfs.SectorSize, (s+1)*vfs.SectorSize
 	if from >= int64(len(d.bytes)) {
 		return nil
 	}
@@ -112,10 +115,10 @@ func (d *memData) afterCrash(r *rand.Rand) *memData {
 		if r != nil {
 			pick = r.IntN(len(states) + 1) // len(states) stands for the newest state
 		}
-		if pick == len(states) || s*SectorSize >= size {
+		if pick == len(states) || s*vfs.SectorSize >= size {
 			continue
 		}
-		cut := out.bytes[s*SectorSize : min((s+1)*SectorSize, size)]
+		cut := out.bytes[s*vfs.SectorSize : min((s+1)*vfs.SectorSize, size)]
 		clear(cut)
 		copy(cut, states[pick])
 	}
@@ -139,7 +142,7 @@ func (f *memFile) enter(op string, write bool) error {
 	var err error
 	switch {
 	case f.closed:
-		err = ErrClosed
+		err = fs.ErrClosed
 	case write && !f.write:
 		err = errReadOnly
 	default:
