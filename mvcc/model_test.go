@@ -426,7 +426,7 @@ func (x *subject) finish(t *rapid.T) {
 		v := x.b.View()
 		var got []backend.RowID
 		if err := v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.CheckedRow, _ []byte) bool {
-			got = append(got, id)
+			got = append(got, id.RowID)
 			return true
 		}); err != nil {
 			t.Fatal(err)

@@ -152,7 +152,7 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 		x.commit(r)
 		var got, want []backend.RowID
 		v := x.b.View()
-		must.OK(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.CheckedRow, _ []byte) bool { got = append(got, id); return true }))
+		must.OK(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.CheckedRow, _ []byte) bool { got = append(got, id.RowID); return true }))
 		v.Release()
 		for _, row := range x.m.kept() {
 			want = append(want, row.id)

@@ -329,7 +329,7 @@ func (c *cluster) backup() (file string) {
 
 func (c *cluster) restore(i int, file, members string) error {
 	c.wipe(i)
-	_, err := snapshot.Restore(t.Context(), snapshot.Restoring{Path: file, Dir: c.cfgs[i].dir(), Name: c.cfgs[i].Name, PeerURLs: c.cfgs[i].PeerURLs, Cluster: members})
+	_, err := snapshot.Restore(c.t.Context(), snapshot.Restoring{Path: file, Dir: c.cfgs[i].dir(), Name: c.cfgs[i].Name, PeerURLs: c.cfgs[i].PeerURLs, Cluster: members})
 	return err
 }
 

@@ -32,11 +32,18 @@ func newPath(t testing.TB) string { return filepath.Join(t.TempDir(), "db") }
 
 func rev(main int64) Revision { return Revision{Main: main} }
 
+// scanRows is Scan as its callers use it: it notes damage, and copies the rows that it keeps.
+func scanRows(v *View, from, to Revision, visit func(id RowID, row []byte) bool) error {
+	return v.backend.Damaged(v.Scan(from, to, func(r CheckedRow, row []byte) bool {
+		return visit(r.RowID, bytes.Clone(row))
+	}))
+}
+
 // contents gives all rows that v shows, as "main.sub[t]=row".
 func contents(t testing.TB, v View) (out []string) {
 	t.Helper()
 	defer v.Release()
-	err := scan(VIEW, Revision{}, EndOf(1<<60), func(id RowID, row []byte) bool {
+	err := scanRows(&v, Revision{}, EndOf(1<<60), func(id RowID, row []byte) bool {
 		mark := ""
 		if id.Tombstone {
 			mark = "t"

@@ -50,7 +50,7 @@ func fileUses() map[string]fileUse {
 		"row":      ofView(func(_ *testing.T, v *View) error { v.Row(rev(100)); return v.backend.Damage() }),
 		"read row": ofView(func(_ *testing.T, v *View) error { _, err := v.ReadRow(rev(100), 1); return v.backend.Damaged(err) }),
 		"scan": ofView(func(_ *testing.T, v *View) error {
-			return scan(VIEW, rev(0), end, func(RowID, []byte) bool { return true })
+			return scanRows(v, rev(0), end, func(RowID, []byte) bool { return true })
 		}),
 		"sweep": ofView(func(t *testing.T, v *View) error { return v.SweepRows(t.Context(), func(_, _ []byte) {}) }),
 		"visit": ofView(func(t *testing.T, v *View) error {
@@ -178,15 +178,13 @@ func TestRowsOutliveCut(t *testing.T) {
 	v := b.View()
 	defer v.Release()
 	row, _ := v.Row(rev(100))
-	var scanned []byte
-	must.OK(t, scan(VIEW, rev(100), rev(101), func(id RowID, row []byte) bool {
-		if id.Main == 100 {
-			scanned = row
-		}
-		return true
+	var scanned string
+	must.OK(t, v.Scan(rev(100), rev(100), func(_ CheckedRow, row []byte) bool {
+		must.OK(t, os.Truncate(b.Path(), 0))
+		scanned = string(row)
+		return false
 	}))
-	must.OK(t, os.Truncate(b.Path(), 0))
-	expect(t, []string{string(row[:6]), string(scanned[:6])}, "needle", "needle")
+	expect(t, []string{string(row[:6]), scanned[:6]}, "needle", "needle")
 }
 
 // The file is cut between its check and the reads of bbolt.

@@ -120,7 +120,7 @@ func use(t testing.TB, path string, data []byte) (opened bool) {
 	}
 	defer func() { _ = b.Close() }()
 	v := b.View()
-	_ = scan(VIEW, Revision{}, EndOf(1<<60), func(RowID, []byte) bool { return true })
+	_ = scanRows(&v, Revision{}, EndOf(1<<60), func(RowID, []byte) bool { return true })
 	v.Release()
 	b.last = Revision{Main: 1 << 50}
 	b.AppendRow(rev(1<<50+1), false, []byte("row"))

@@ -28,7 +28,7 @@ func TestPageOverwrittenWhileOpen(t *testing.T) {
 		return func(b *Backend) error {
 			v := b.View()
 			defer v.Release()
-			return scan(VIEW, rev(from), EndOf(rows), func(RowID, []byte) bool { return true })
+			return scanRows(&v, rev(from), EndOf(rows), func(RowID, []byte) bool { return true })
 		}
 	}
 	snapshot := func(b *Backend) error {

@@ -189,7 +189,7 @@ func TestDamageWithSavedIndex(t *testing.T) {
 				v.Row(rev(main))
 				v.Row(rev(main + 1))
 			}
-			_ = scan(VIEW, rev(rapid.Int64Range(0, 705).Draw(r, "from")), EndOf(1000), func(RowID, []byte) bool { return true })
+			_ = scanRows(&v, rev(rapid.Int64Range(0, 705).Draw(r, "from")), EndOf(1000), func(RowID, []byte) bool { return true })
 			v.Release()
 			b.last = rev(1 << 50)
 			b.AppendRow(rev(1<<50+1), false, []byte("row"))
@@ -225,7 +225,11 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 			_, _ = v.Row(rev(500))
 			return b.Damage()
 		},
-		"scan":   func(b *Backend) error { v := b.View(); defer v.Release(); return scan(VIEW, rev(0), EndOf(2000), all) },
+		"scan": func(b *Backend) error {
+			v := b.View()
+			defer v.Release()
+			return scanRows(&v, rev(0), EndOf(2000), all)
+		},
 		"each":   func(b *Backend) error { return b.ForEach(BucketKey, func(_, _ []byte) error { return nil }) },
 		"hash":   func(b *Backend) error { _, err := b.Hash(t.Context()); return err },
 		"defrag": func(b *Backend) error { return b.Defragment(t.Context(), Sweep{}) },

@@ -256,7 +256,7 @@ func TestHashesOfScatteredLeaves(t *testing.T) {
 		for _, last := range []int64{0, ids[0].Main, ids[rng.IntN(len(ids))].Main, end - 1, end} {
 			counts := func(id RowID, _ []byte) (bool, error) { return id.Main%3 != 0 || id.Main == end, nil }
 			want := uint32(7)
-			must.OK(t, scan(VIEW, Revision{}, rev(last), func(id RowID, row []byte) bool {
+			must.OK(t, scanRows(&v, Revision{}, rev(last), func(id RowID, row []byte) bool {
 				if ok, _ := counts(id, row); ok {
 					key := EncodeRowKey(id)
 					want = crc32.Update(want, castagnoli, slices.Concat(key.Bytes(), row))

@@ -190,7 +190,7 @@ func (w *writer) del(t *rapid.T, key string, rev backend.Revision) {
 
 func (w *writer) compact(t *rapid.T, at int64, step int) {
 	var gone []backend.RowID
-	drop := func(id backend.RowID) { gone = append(gone, id) }
+	drop := func(r backend.CheckedRow) { gone = append(gone, r.RowID) }
 	for from := w.tree.Compact(nil, at, step, drop); from != nil; {
 		from = w.tree.Compact(from, at, step, drop)
 	}

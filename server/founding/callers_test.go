@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/member"
 )
 

@@ -14,16 +14,16 @@ type pauseKey struct{}
 // urgent is the value of pauseKey for work that never pauses.
 type urgent struct{}
 
-// With returns a context for which [Yield] calls pause. If ctx has such a function already, or is urgent, it stays as
-// it is: the outer caller knows who waits for the work.
-func With(ctx context.Context, pause func(context.Context)) context.Context {
+// withPause returns a context for which [Yield] calls pause. If ctx has such a function already, or is urgent, it stays
+// as it is: the outer caller knows who waits for the work.
+func withPause(ctx context.Context, pause func(context.Context)) context.Context {
 	if ctx.Value(pauseKey{}) != nil {
 		return ctx
 	}
 	return context.WithValue(ctx, pauseKey{}, pause)
 }
 
-// Urgent returns a context whose work never pauses, even if ctx comes from [With].
+// Urgent returns a context whose work never pauses, even if ctx comes from [Pacer.Background].
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, pauseKey{}, urgent{}) }
 
 // IsUrgent reports whether ctx comes from [Urgent]. Calls to other members pass that on.
@@ -52,7 +52,7 @@ func (p *Pacer) Background(ctx context.Context) context.Context {
 		rest:  backgroundRest,
 	}
 	deadline, limited := ctx.Deadline()
-	return With(ctx, func(ctx context.Context) {
+	return withPause(ctx, func(ctx context.Context) {
 		if limited && time.Since(begin) > deadline.Sub(begin)/4 {
 			p.Busy()
 			return

@@ -121,12 +121,12 @@ func TestCrashChoices(t *testing.T) {
 		if n := len(got); n != 2*vfs.SectorSize && n != 3*vfs.SectorSize {
 			t.Fatalf("%d bytes", n)
 		}
-		if !first[got[:vfs.SectorSize]] || !last[got[SectorSize:2*vfs.SectorSize]] {
+		if !first[got[:vfs.SectorSize]] || !last[got[vfs.SectorSize:2*vfs.SectorSize]] {
 			t.Fatalf("impossible content %q", got)
 		}
 		seen[strings.Join(names, " ")] = true
 		seen["first "+got[vfs.SectorSize-1:vfs.SectorSize]] = true
-		seen["second "+got[SectorSize:vfs.SectorSize+1]] = true
+		seen["second "+got[vfs.SectorSize:vfs.SectorSize+1]] = true
 	}
 	for _, want := range []string{"f", "g", "f h", "g h", "first a", "first b", "second a", "second b", "second c"} {
 		if !seen[want] {
