@@ -27,6 +27,7 @@ import (
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/secret/credfiles"
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // issuing is a run of the command credentials.
@@ -163,8 +164,13 @@ func (i *issuing) completeOrder() error {
 		return nil
 	}
 	content, err := i.s.files.Read(i.s.ca)
-	o.Authorities = credfiles.Certificates(content)
-	return err
+	if err != nil {
+		return err
+	}
+	if o.Authorities, err = usertext.Certificates(content); err != nil {
+		return fmt.Errorf("--cacert %s %w", i.s.ca, err)
+	}
+	return nil
 }
 
 func (i *issuing) revokeAll(ctx context.Context, c *client.Client, p *output.Printer) error {
