@@ -1,19 +1,18 @@
 package offline
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/base/userfile"
-	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // readEnvFile returns the variables of a file, and warns about the lines that may not mean what they look like.
@@ -22,53 +21,77 @@ func readEnvFile(cmd *cobra.Command, path string) ([]string, error) {
 	if err != nil {
 		return nil, exit.OfFile(err)
 	}
-	if content = usertext.Decode(content); bytes.IndexByte(content, 0) >= 0 {
-		return nil, exit.Errorf(exit.Arguments, "--env-file %s is not text in UTF-8: save it in that encoding", path)
-	}
-	return parseEnvFile(string(content), func(line int, doubt string) {
-		terminal.Warn(cmd, fmt.Sprintf("line %d of %s %s", line, path, doubt))
-	}), nil
+	return parseEnvFile(path, string(content), func(doubt string) { terminal.Warn(cmd, doubt) })
 }
 
-// envGap matches blanks, also the invisible ones that come with pasted text and with joined files.
-const envGap = `[\t\p{Zs}\p{Cf}]*`
+// envEnd matches the end of a line. For systemd, CRLF is two of them.
+const envEnd = `(?:[\r\n]|$)`
 
-// The syntax of an EnvironmentFile of systemd. A value has quoted parts, and then a plain one.
+// The part of the syntax of an EnvironmentFile that the versions of systemd read alike.
 var (
-	envQuoted   = regexp.MustCompile(`(?s)'[^']*'|"(?:\\.|[^"\\])*"`)
-	envVariable = regexp.MustCompile(`(?s)^` + envGap + `(?:export[ \t]+)?(\w+)` + envGap + `=[ \t]*` +
-		`((?:(?:` + envQuoted.String() + `)[ \t]*)*)((?:[ \t]*(?:\\.|[^\\\s]))*)`)
-	envComment  = regexp.MustCompile(`^` + envGap + `(?:[#;\n\x1a]|$)`)
+	// envAssignment matches a name, and a value that has quoted parts and then a plain one.
+	envAssignment = regexp.MustCompile(`(?s)^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*` +
+		`((?:(?:` + envQuoted.String() + `)[ \t]*)*)` +
+		`((?:\\.|[^\\'" \t\r\n])(?:[ \t]*(?:\\.|[^\\ \t\r\n]))*)?[ \t]*` + envEnd)
+	envQuoted = regexp.MustCompile(`(?s)'[^']*'|"(?:\\.|[^"\\])*"`)
+	// envComment matches a comment or an empty line. Before systemd 254, a final backslash continues a comment, so the
+	// next line must be another one, or empty.
+	envComment = regexp.MustCompile(`^[ \t]*` +
+		`(?:[#;](?:[^\\\r\n]|\\[^\r\n]|\\[\r\n][ \t]*[#;])*(?:\\[\r\n][ \t]*|\\$)?)?` + envEnd)
+	// envMarkedComment matches a comment behind a byte order mark, which systemd skips if it has no equals sign.
+	envMarkedComment = regexp.MustCompile(`^\x{feff}(?:#[^=\r\n]*)?` + envEnd)
+
 	envRemark   = regexp.MustCompile(`[ \t]#`)
-	envEscape   = regexp.MustCompile(`\\\n|\\(.)`)
+	envEscape   = regexp.MustCompile(`\\[\r\n]|\\(.)`)
 	envInQuotes = regexp.MustCompile("\\\\\n|\\\\([\"\\\\`$])")
 )
 
-// parseEnvFile returns the variables in an EnvironmentFile of systemd, in the form of os.Environ. It also accepts
-// "export" before a name. The last line for a name counts. Like systemd, it skips the lines that are neither variables
-// nor comments, and takes a comment after a value as a part of that. It expands no variables. It calls warn for all
-// three, without the text of the line, which may have a secret.
-func parseEnvFile(text string, warn func(line int, doubt string)) []string {
+// parseEnvFile returns the variables in an EnvironmentFile of systemd, in the form of os.Environ. The last line for a
+// name counts. It refuses each line that is neither a comment nor an assignment.
+//
+// Like systemd, it takes a comment after a value as a part of the value, and expands no variables. It calls warn for
+// both. No message has the text of a line, which may have a secret.
+func parseEnvFile(path, text string, warn func(doubt string)) ([]string, error) {
 	all := map[string]string{}
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
-	for line := 1; text != ""; line++ {
-		if v := envVariable.FindStringSubmatch(text); v != nil {
-			all[v[1]] = v[1] + "=" + envValue(v[2], v[3])
-			// The blank before a comment may be the last character before the plain part.
-			if envRemark.MatchString(v[0][len(v[0])-len(v[3])-1:]) {
-				warn(line, "has a # that becomes part of the value: move a comment to its own line, or quote the value")
+	for line := 1; text != ""; {
+		place := fmt.Sprintf("line %d of %s ", line, path)
+		read := envComment.FindString(text) + envMarkedComment.FindString(text)
+		if v := envAssignment.FindStringSubmatch(text); v != nil && utf8.ValidString(v[0]) {
+			name, quoted, plain := v[1], v[2], v[3]
+			read = v[0]
+			all[name] = name + "=" + envValue(quoted, plain)
+			if envRemark.MatchString(envQuoted.ReplaceAllString(read, "")) {
+				warn(place + "has a # that becomes part of the value: move a comment to its own line, or quote the value")
 			}
-			if shellExpands(v[2], v[3]) {
-				warn(line, "has a variable or a command that a shell would expand, unlike this command: "+
+			if shellExpands(quoted, plain) {
+				warn(place + "has a variable or a command that a shell would expand, unlike this command: " +
 					"if a shell reads the file, load it in this one, and use --from-env; otherwise use single quotes")
 			}
-			line, text = line+strings.Count(v[0], "\n"), text[len(v[0]):]
-		} else if !envComment.MatchString(text) {
-			warn(line, "is ignored, because it is not NAME=VALUE")
 		}
-		_, text, _ = strings.Cut(text, "\n")
+		if read == "" || strings.Contains(read, "\x00") {
+			return nil, exit.Errorf(exit.Arguments, "%s%s: correct it, or use --from-pid with the running member; "+
+				"if a shell reads the file, load it in this one, and use --from-env", place, envFault(text))
+		}
+		line += strings.Count(read, "\n")
+		text = text[len(read):]
 	}
-	return slices.Sorted(maps.Values(all))
+	return slices.Sorted(maps.Values(all)), nil
+}
+
+// envFault returns the reason why [parseEnvFile] refuses the first line of a text.
+func envFault(text string) string {
+	line, _, _ := strings.Cut(text, "\n")
+	switch line = strings.TrimLeft(line, " \t"); {
+	case strings.HasPrefix(line, "\ufeff"):
+		return "begins with a byte order mark, so systemd ignores it"
+	case !utf8.ValidString(line) || strings.Contains(line, "\x00"):
+		return "is not text in UTF-8"
+	case strings.HasPrefix(line, "#") || strings.HasPrefix(line, ";"):
+		return "is a comment that ends with a backslash, which hides the next line from systemd before version 254"
+	case strings.HasPrefix(line, "export "):
+		return `begins with "export", so systemd ignores it`
+	}
+	return "is neither a comment nor NAME=VALUE with balanced quotes"
 }
 
 // envValue returns the value that consists of some quoted parts and a plain one.

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -50,7 +49,11 @@ func (u unit) read() (*invocation, error) {
 	if err != nil {
 		return nil, exit.Advise(exit.OfFile(err), "run the command as root")
 	}
-	in := &invocation{environ: parseEnvFile(string(content), func(int, string) {})}
+	environ, err := parseEnvFile(u.envFile(), string(content), func(string) {})
+	if err != nil {
+		return nil, err
+	}
+	in := &invocation{environ: environ}
 	ways := []string{"join", "config-file", "initial-cluster", "discovery-srv", "discovery-endpoints"}
 	if !slices.ContainsFunc(ways, in.sets) {
 		return nil, nil
@@ -78,21 +81,9 @@ func (u unit) complete(in *invocation) {
 var unitSetting = regexp.MustCompile(`(?m)^\s*((EnvironmentFile|ExecStart|WorkingDirectory)\s*=|` +
 	`Environment\s*=(.*\\\r?\n)*.*(COORDD_|ETCD_|AWS_|SSL_|(?i:_proxy)))`)
 
-// envName matches what [parseEnvFile] accepts before an equals sign, and the name in it.
-var envName = regexp.MustCompile(`(?m)^(` + envGap + `(?:export[ \t]+)?(\w+)` + envGap + `)=`)
-
-// warnOfChanges warns if the member may get other settings than the commands read: if systemd ignores lines of the
-// environment file, or if an operator has changed the settings in the unit itself.
+// warnOfChanges warns if the member may get other settings than the commands read, because an operator has changed the
+// settings in the unit itself.
 func (u unit) warnOfChanges(cmd *cobra.Command) {
-	// The caller has read this file before, and has reported any error.
-	variables, _ := userfile.Read(u.envFile())
-	for _, v := range envName.FindAllStringSubmatch(string(variables), -1) {
-		if strings.Trim(v[1], " \t") != v[2] {
-			terminal.Warn(cmd, fmt.Sprintf("systemd ignores a line with %s in %s, because it has \"export\" or an invisible "+
-				"character, but this command uses it: remove the line, or correct it if the member is to use it, too",
-				v[2], u.envFile()))
-		}
-	}
 	paths := []string{u.root + "/etc/systemd/system/coordd.service"}
 	for _, dir := range []string{"/etc", "/run", "/usr/lib"} {
 		// The pattern is valid.

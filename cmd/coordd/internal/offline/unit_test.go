@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-func TestUnitWarnsOfLinesThatSystemdIgnores(t *testing.T) {
-	for line, warns := range map[string]bool{
+func TestUnitRefusesLinesThatSystemdIgnores(t *testing.T) {
+	for line, refused := range map[string]bool{
 		"export COORDD_DATA_DIR=/d":  true,
 		"\u00a0COORDD_DATA_DIR=/d":   true,
 		"\ufeffCOORDD_DATA_DIR=/d":   true,
@@ -15,9 +15,9 @@ func TestUnitWarnsOfLinesThatSystemdIgnores(t *testing.T) {
 	} {
 		u := unit{root: t.TempDir()}
 		putFile(t, u.envFile(), "COORDD_JOIN=127.0.0.1:2380\r\n"+line)
-		_, warnings, err := seenByCommand(t, u.root, "")
-		if err != nil || strings.Contains(warnings, "systemd ignores a line with COORDD_DATA_DIR") != warns {
-			t.Errorf("with %q, got %v and the warnings %q", line, err, warnings)
+		_, _, err := seenByCommand(t, u.root, "")
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "line 2 of "+u.envFile()) {
+			t.Errorf("with %q, got %v", line, err)
 		}
 	}
 }

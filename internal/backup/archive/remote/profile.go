@@ -29,6 +29,7 @@ func (s settings) profile() (config.SharedConfig, error) {
 		return config.SharedConfig{}, nil
 	}
 	p, err := s.files.load(cmp.Or(s.env.SharedConfigProfile, "default"))
+	// errors.AsType would also find the error of a missing source_profile.
 	if missing, ok := err.(config.SharedConfigProfileNotExistError); ok {
 		if ambient {
 			return config.SharedConfig{}, nil
