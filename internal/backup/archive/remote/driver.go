@@ -101,10 +101,7 @@ func resolve(l archive.Location) (settings, error) {
 		config:      s.workDir.Abs(spelling.Home(cmp.Or(env.SharedConfigFile, "~/.aws/config"))),
 		credentials: s.workDir.Abs(spelling.Home(cmp.Or(env.SharedCredentialsFile, "~/.aws/credentials"))),
 	}
-	p, err := s.profile()
-	if err != nil {
-		return s, noCredentials(err)
-	}
+	p, _ := s.profile() // open reports the error
 	var nested map[string]string
 	if p.Profile != "" {
 		nested = s.files.nestedS3(p.Profile)
@@ -127,28 +124,29 @@ func resolve(l archive.Location) (settings, error) {
 	if s.Endpoint == "" {
 		s.dualStack = cmp.Or(env.UseDualStackEndpoint, p.UseDualStackEndpoint) != aws.DualStackEndpointStateDisabled
 	}
-	if _, err := (issuers{settings: s}).provider(&p); err != nil {
-		return s, noCredentials(err)
-	}
 	s.server, err = archive.ParseEndpoint(cmp.Or(s.Endpoint, "https://s3.amazonaws.com"))
 	return s, err
 }
 
-// noCredentials returns the error for settings that name no usable source of keys.
-func noCredentials(cause error) error {
-	return fmt.Errorf("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or "+
-		"AWS_SHARED_CREDENTIALS_FILE, or add credentials=iam to the URL for those of the cloud (%s)",
-		strings.Join(strings.Fields(cause.Error()), " "))
-}
-
 // open returns the bucket, with the transports for its server and for the sources of keys.
-func (s settings) open(forBucket, forKeys http.RoundTripper) (_ archive.Store, err error) {
+func (s settings) open(forBucket, forKeys http.RoundTripper) (archive.Store, error) {
+	source := issuers{s, &http.Client{Transport: forKeys}}
+	p, err := source.profile()
+	if err == nil {
+		_, err = source.provider(&p)
+	}
+	if err != nil {
+		// Some errors of the SDK have several lines.
+		cause := strings.Join(strings.Fields(err.Error()), " ")
+		return nil, fmt.Errorf("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or "+
+			"AWS_SHARED_CREDENTIALS_FILE, or add credentials=iam to the URL for those of the cloud (%s)", cause)
+	}
 	b := &bucket{
 		name:       s.Bucket,
 		prefix:     s.Prefix,
 		addressing: s.Addressing,
 		encryption: encryption{s.SSE, s.KMSKey},
-		keys:       newKeyring(issuers{s, &http.Client{Transport: forKeys}}),
+		keys:       newKeyring(source),
 	}
 	options := minio.Options{
 		Creds:              b.keys.signing,
