@@ -323,8 +323,7 @@ func maintenanceSettings(t *table, c *Config) {
 			"the same on all members")
 	t.add("backup-retention", duration(&c.Archive.Retention),
 		"restore window: how far back the archive can be restored, such as 7d; 0 keeps everything").
-		shared("The leader keeps the archive for the longest time, and 0 keeps everything. " +
-			"A leader of release 0.5 uses its own.")
+		shared("The leader keeps the archive for the longest time, and 0 keeps everything.")
 	t.add("backup-upload-interval", duration(&c.Archive.Interval), "time between two uploads to the archive")
 	t.add("backup-recipients", list(&c.Archive.Recipients), "age public keys with which the archive is encrypted")
 	t.add("backup-restore", boolean(&c.Archive.Restore),
