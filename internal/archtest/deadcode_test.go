@@ -80,15 +80,15 @@ func TestNoDeadCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Only tests call the helpers of tests, so these show that the analysis has worked.
-	helpers := 0
+	expected := 0
 	for line := range strings.Lines(string(out)) {
 		if within(line, "internal/test") || within(line, "internal/archtest") {
-			helpers++
+			expected++
 		} else {
 			t.Errorf("%s: delete it, or move it to the tests that use it", strings.TrimSpace(line))
 		}
 	}
-	if helpers == 0 {
+	if expected == 0 {
 		t.Errorf("the analysis has not found the helpers of tests:\n%s", out)
 	}
 }
