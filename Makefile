@@ -222,7 +222,7 @@ releases: build
 # A program that embeds a member selects these versions in its own go.mod, for which a copy of ours stands. The second
 # run of the program opens the files of the first. The tests cover the risky techniques of docs/architecture.md.
 newest_mod   := -modfile bin/newest/newest.mod
-newest_tests := GRPC|WhoHasEnded|PingsBetweenFrames|SlowMemberSendsClientsAway|ReusedFields|NodeLog|^Example
+newest_tests := GRPC|WhoHasEnded|PingsBetweenFrames|SlowMemberSendsClientsAway|ReusedFields|^Example
 newest:
 	rm -rf bin/newest
 	mkdir -p bin/newest

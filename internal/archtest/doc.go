@@ -23,6 +23,8 @@
 //	modules   package embed imports no module that a node does not need
 //	guard     the memory map of the data file is read only under pages.Guard
 //
+// make check also runs TestNoDeadCode, which compiles the product to find the functions that no program reaches.
+//
 // An exception from a rule is an entry in the table of that rule, with a reason. An exception that
 // is not needed any more is reported, too. The tables may name directories that do not exist yet.
 //

@@ -63,19 +63,16 @@ var fromOutside = map[string]bool{
 
 // usedRule reports exported names that no other package of the product uses. It compares names, not
 // types. A method counts as used if another package selects any method or field of that name, or
-// any interface contains it. Deprecated names, and the methods of such types, are kept for other programs.
+// any interface contains it.
 func usedRule(exceptions map[string]string) rule {
 	return func(t *Tree, report func(Finding)) {
-		u, old := usesOf(t), deprecated(t)
+		u := usesOf(t)
 		needed := map[string]bool{}
 		for _, f := range t.files {
 			if !t.product(f) || f.generated || !checkedForUse(f.dir) {
 				continue
 			}
 			for _, e := range exports(f.syntax) {
-				if old[f.dir+" "+e.name()] || old[f.dir+" "+e.typ] {
-					continue
-				}
 				if u.uses(f.dir, e) || strings.HasPrefix(e.id, "Err") { // callers compare errors
 					continue
 				}
@@ -85,7 +82,7 @@ func usedRule(exceptions map[string]string) rule {
 					continue
 				}
 				report(Finding{f.path, t.line(e.pos), "used", "exported " + e.name() + ", which no other package uses",
-					"an exported name is a promise to its callers",
+					"an exported name suggests callers that do not exist",
 					"remove it, unexport it, or add it to exportedAnyway with a reason"})
 			}
 		}
@@ -96,28 +93,6 @@ func usedRule(exceptions map[string]string) rule {
 			}
 		}
 	}
-}
-
-// deprecated returns "directory Name" or "directory Type.Method" for the declarations that are marked as deprecated.
-func deprecated(t *Tree) map[string]bool {
-	names := map[string]bool{}
-	for _, f := range t.files {
-		for _, d := range f.syntax.Decls {
-			var doc *ast.CommentGroup
-			switch d := d.(type) {
-			case *ast.FuncDecl:
-				doc = d.Doc
-			case *ast.GenDecl:
-				doc = d.Doc
-			}
-			if strings.Contains("\n"+doc.Text(), "\nDeprecated: ") {
-				for _, e := range exports(&ast.File{Decls: []ast.Decl{d}}) {
-					names[f.dir+" "+e.name()] = true
-				}
-			}
-		}
-	}
-	return names
 }
 
 // checkedForUse reports whether the exported names of a directory must be used.

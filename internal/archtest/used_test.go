@@ -3,7 +3,6 @@ package archtest
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"testing/fstest"
 )
@@ -47,18 +46,5 @@ func Excepted() {}
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
-	}
-}
-
-func TestDeprecatedNeedsNoUse(t *testing.T) {
-	tree, err := Load(fstest.MapFS{"wal/a.go": {Data: []byte(
-		"package wal\n// Deprecated: use New.\ntype Old int\nfunc (Old) Wait() {}\nfunc New() {}\n")}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var found []string
-	usedRule(nil)(tree, func(f Finding) { found = append(found, fmt.Sprint(f)) })
-	if len(found) != 1 || !strings.Contains(found[0], "exported New") {
-		t.Errorf("found %q", found)
 	}
 }

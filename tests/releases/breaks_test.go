@@ -23,7 +23,26 @@ type intendedBreak struct {
 type edit struct{ file, old, new string }
 
 // breaks lists all intended breaks since the previous release.
-var breaks = []intendedBreak{}
+var breaks = []intendedBreak{
+	{
+		step: "`--revision-clock` and `--keep-format-level` are gone",
+	},
+	{
+		step: "`--for-release` is gone",
+	},
+	{
+		step:  "In package `snapshot`",
+		edits: []edit{{"snapshot/example_test.go", "snapshot.VerifyContext(", "snapshot.Verify("}},
+	},
+	{step: "`Update` of `client/typed` changes only"},
+	{step: "`Update` fails, and writes nothing"},
+	{step: "gRPC codecs that your program has registered"},
+	{step: "A rolling upgrade starts from 0.9.0"},
+	{step: "An unusable certificate in a CA file"},
+	{step: "The AWS SDK now reads the shared files"},
+	{step: "`rebuild` and `rejoin` refuse a line of an environment file"},
+	{step: "A response with the status 415"},
+}
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
 	changelog := string(must.Get(os.ReadFile(filepath.Join(root, "CHANGELOG.md")))(t))
