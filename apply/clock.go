@@ -64,8 +64,8 @@ func (x *executor) raised(proposed int64) int64 {
 }
 
 // SetClock selects the clock for the successor that [Machine.Found] creates next. The empty Clock keeps
-// that of the data, and their format level. The others set the lowest level that has the clock, so
-// that an earlier release can run the successor.
+// that of the data, and their format level. The others set the lowest level that has the clock, as an
+// import and the stored seeds of earlier releases require.
 func (m *Machine) SetClock(c Clock) error {
 	if err := c.check(m.KV.Revision()); err != nil {
 		return err

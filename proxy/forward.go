@@ -33,7 +33,7 @@ func (p *Proxy) handle(_ any, g grpc.ServerStream) error {
 		return err
 	}
 	if m.stream == nil {
-		return grpcerr.ForCaller(g.Context(), p.unary(g, name, m))
+		return p.unary(g, name, m)
 	}
 	return p.stream(g, func(ctx context.Context) error {
 		switch name {

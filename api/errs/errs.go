@@ -42,10 +42,10 @@ func Code(err error) (code uint32, text string) {
 	if err == nil {
 		return uint32(OK), ""
 	}
-	var e *Error
-	switch {
-	case errors.As(err, &e):
+	if e, ok := errors.AsType[*Error](err); ok {
 		return uint32(e.wire), e.text
+	}
+	switch {
 	case errors.Is(err, context.Canceled):
 		return uint32(Canceled), err.Error()
 	case errors.Is(err, context.DeadlineExceeded):
@@ -57,8 +57,7 @@ func Code(err error) (code uint32, text string) {
 // KindOf returns the kind of err. If err neither is nor wraps an [Error], this is the code that
 // [Code] returns.
 func KindOf(err error) Kind {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.kind
 	}
 	code, _ := Code(err)

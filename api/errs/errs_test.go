@@ -251,3 +251,10 @@ func TestCode(t *testing.T) {
 		t.Error("errors.Is does not distinguish wrapped errors")
 	}
 }
+
+func TestTextWithoutTheLimitIsKnown(t *testing.T) {
+	const text = "coordd: the response is too large: read fewer keys at a time, with a limit or RangeStream"
+	if e, _ := errs.FromText(text); e != errs.ErrResponseTooLarge {
+		t.Errorf("got %v", e)
+	}
+}

@@ -1,7 +1,7 @@
 package errs
 
-// ResponseLimit is the end of the texts of ErrResponseTooLarge and ErrAppliedResponseTooLarge. The
-// first release has these texts without it.
+// ResponseLimit is the end of the texts of ErrResponseTooLarge and ErrAppliedResponseTooLarge. Members
+// of 0.9.0 send these texts to package client without it.
 const ResponseLimit = " (see --max-response-bytes)"
 
 // Errors of reads, writes, transactions, compaction and watches.

@@ -19,8 +19,8 @@ func Refusal(reason string) error { return newError(Unavailable, NotReady+reason
 
 // IsRefusal reports whether err is or wraps a result of [Refusal].
 func IsRefusal(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && strings.HasPrefix(e.text, NotReady)
+	e, ok := errors.AsType[*Error](err)
+	return ok && strings.HasPrefix(e.text, NotReady)
 }
 
 // Errors of the server as a whole.

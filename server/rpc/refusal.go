@@ -36,7 +36,7 @@ func (g *gate) answer(ctx context.Context, m *method, err error) error {
 		err = errs.Refusal("it was removed from its cluster: use another member")
 	}
 	if err == nil || !errs.IsRefusal(err) {
-		return grpcerr.ForCaller(ctx, m.status(err))
+		return m.status(err)
 	}
 	s := g.node.Health()
 	if s.Absent() != "" {

@@ -25,8 +25,7 @@ func convert(err error, hide bool) error {
 	if err == nil {
 		return nil
 	}
-	var known *errs.Error
-	isKnown := errors.As(err, &known)
+	_, isKnown := errors.AsType[*errs.Error](err)
 	if !isKnown {
 		if s, ok := status.FromError(err); ok {
 			return s.Err()

@@ -2,7 +2,7 @@ package protocol
 
 import "context"
 
-// These optional methods pass a client between packages whose released types have no place for it. C is *client.Client.
+// These optional methods pass a client through the interfaces of gRPC and Prometheus. C is *client.Client.
 type (
 	// Child is a connection whose clients end with their parent.
 	Child[C any] interface{ Parent() C }

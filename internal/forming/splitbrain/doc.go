@@ -1,5 +1,5 @@
 // Package splitbrain detects a split brain, in which two clusters claim to be the same one, and decides whether a
-// member must quarantine itself. Messages and released names call that "standing aside".
+// member must quarantine itself. Messages and the API call that "standing aside".
 //
 // Raft assumes that no member forgets anything, and that a cluster is bootstrapped once. Operators break both
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a

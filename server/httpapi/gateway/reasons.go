@@ -42,8 +42,6 @@ func reasonOf(s *status.Status) string {
 func httpStatus(s *status.Status) int {
 	code := s.Code()
 	switch e, known := errs.FromText(s.Message()); {
-	case known && e.Is(errs.ErrPrefixQuota): // a connection of package client gets another code
-		code = codes.ResourceExhausted
 	case code != codes.Unknown:
 	case e == errs.ErrNoPasswordUser, e == errs.ErrPasswordTooLong:
 		return http.StatusBadRequest
