@@ -20,7 +20,8 @@
 // Update changes only what the function has changed. Stored fields that the type lacks stay, at any
 // depth, so an older version of a program keeps the fields of a newer one. So do the digits of a number
 // that is too large for a float64. Both go when the function deletes their entry of a map, or sets their
-// pointer to nil. Put replaces the whole value.
+// pointer to nil. They stay at their place if the function moves a value from one field to another. Update
+// also stores the fields of the type that were missing. Put replaces the whole value.
 //
 // Where Update cannot keep them, it returns an error:
 //   - The function may add, move and remove the elements of a slice. It may not change or replace an
@@ -28,6 +29,7 @@
 //     between elements that differ only in them.
 //   - The function may not change a value whose type encodes or decodes itself, if the stored form has
 //     names or large numbers that the type does not write.
+//   - It may not empty a field that has them, if an embedded pointer promotes that field.
 //   - It may not change an object in which a name occurs twice.
 //
 // Update writes nothing if the function returns an error, or if one of its conditions is false. With

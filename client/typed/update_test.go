@@ -22,7 +22,8 @@ func (c *checked) UnmarshalJSON(data []byte) error {
 }
 
 type Promoted struct {
-	P int `json:",omitempty"`
+	P  int     `json:",omitempty"`
+	In backend `json:",omitzero"`
 }
 
 type mixed struct {
@@ -75,6 +76,7 @@ func TestUpdateChangesOnlyWhatItsFunctionChanges(t *testing.T) {
 		"new zero":            {`{"Step":-1,"N":1}`, `{"N":1}`, step},
 		"zero with unknown":   {`{"Main":{"Port":1,"N":1}}`, `{"Main":{"Host":"","N":1}}`, func(m *mixed) { m.Main.Port = 0 }},
 		"embedded pointer":    {`{"P":1,"N":1}`, `{"N":1}`, func(m *mixed) { m.Promoted = nil }},
+		"embedded, lossy":     {`{"In":{"Port":1,"N":1}}`, `"In.N"`, func(m *mixed) { m.Promoted = nil }},
 		"invalid UTF-8":       {"{\"Any\":{\"\xe9\":\"\xe9\"}}", "{\"Any\":{\"a\":1,\"\xe9\":\"\xe9\"}}", func(m *mixed) { m.Any.(map[string]any)["a"] = 1 }},
 		"beside large number": {`{"Any":[0,` + large + `]}`, `{"Any":[1,` + large + `]}`, first},
 		"exact large number":  {`{"Any":[{"id":1e18}]}`, `{"Any":[1]}`, first},
@@ -92,6 +94,8 @@ func TestUpdateChangesOnlyWhatItsFunctionChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) { checkUpdate(t, x.stored, x.want, x.change) })
 	}
 	checkUpdate(t, `{"N":1,"M":1}`, `"M"`, func(c *checked) { c.N++ })
+
+	checkUpdate(t, `[{"Quoted":"`+large+`"}]`, "digits of the number", func(list *[]mixed) { (*list)[0].Step++ })
 
 	type open struct {
 		N    int

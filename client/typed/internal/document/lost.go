@@ -1,6 +1,7 @@
 package document
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"math"
 	"math/big"
@@ -19,6 +20,9 @@ func (s slots) lost(t reflect.Type, data text, path string) string {
 		for _, m := range s.split(t, data).members {
 			if m.role == unknown {
 				return fmt.Sprintf("the unknown field %q", below(path, m.name))
+			}
+			if m.quoted && m.value.Kind() == '"' {
+				m.value, _ = jsontext.AppendUnquote(nil, m.value) // the text is valid
 			}
 			if lost := s.lost(m.typ, m.value, below(path, m.name)); lost != "" {
 				return lost

@@ -138,10 +138,17 @@ func (m merger) omitted(s slot, v versions, path string) (text, error) {
 		return nil, nil
 	}
 	value, err := m.value(s.typ, zero, v.stored, v.initial, path)
-	if err != nil || v.initial != nil || m.keepZeros && !s.optional || m.lost(s.typ, value, path) != "" {
+	if err != nil || v.initial != nil || m.keepZeros && !s.optional {
 		return value, err
 	}
-	return nil, nil
+	switch lost := m.lost(s.typ, value, path); {
+	case lost == "":
+		return nil, nil
+	case s.optional && !v.unchanged:
+		// The program may have set the embedded pointer to nil, which a stored field would undo.
+		return nil, refusal("an empty field of an embedded pointer would lose %s", lost)
+	}
+	return value, nil
 }
 
 // array merges a slice or an array. It identifies the elements by what their type holds, because they may have moved.
