@@ -17,7 +17,9 @@ func Certificates(content []byte) (usable []*x509.Certificate, first error) {
 	number := 0
 	_, blocks, _ := bytes.Cut(slices.Concat([]byte("\n"), PEM(content)), []byte("\n"+pemBegin))
 	for block := range bytes.SplitSeq(blocks, []byte("\n"+pemBegin)) {
-		if kind, _, _ := bytes.Cut(block, []byte("-----")); !bytes.HasSuffix(kind, []byte("CERTIFICATE")) {
+		header, _, _ := bytes.Cut(block, []byte("\n"))
+		kind, _, _ := bytes.Cut(bytes.TrimSpace(header), []byte("-"))
+		if !bytes.HasSuffix(kind, []byte("CERTIFICATE")) {
 			continue
 		}
 		number++
