@@ -96,6 +96,7 @@ func resolve(l archive.Location) (settings, error) {
 	if err != nil {
 		return settings{}, err
 	}
+	env.SharedConfigProfile = os.Getenv("AWS_PROFILE") // the SDK also takes AWS_DEFAULT_PROFILE
 	s := settings{Location: l, env: env, workDir: workdir.Current()}
 	s.files = sharedFiles{
 		config:      s.workDir.Abs(spelling.Home(cmp.Or(env.SharedConfigFile, "~/.aws/config"))),

@@ -75,6 +75,7 @@ func (b *bucket) failure(err error) error {
 	}
 	again := temporary(err)
 	if refusal, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		b.keys.noteRefusal(refusal.Code)
 		again = b.adapt(refusal.Code) || again
 		err = refused(b.explain(refusal), again)
 		if refusal.Code == "NoSuchKey" {

@@ -46,6 +46,8 @@ func (i issuers) provider(p *config.SharedConfig) (aws.CredentialsProvider, erro
 // ofProfile returns the source of a profile's keys. The SDK has resolved its chain of source_profile.
 func (i issuers) ofProfile(p *config.SharedConfig) (aws.CredentialsProvider, error) {
 	switch {
+	case p.WebIdentityTokenFile != "":
+		return i.webIdentity(p.WebIdentityTokenFile, p.RoleARN, p.RoleSessionName), nil
 	case p.Credentials.HasKeys():
 		return awskeys.StaticCredentialsProvider{Value: p.Credentials}, nil
 	case p.RoleARN != "" && p.MFASerial != "":
@@ -55,8 +57,6 @@ func (i issuers) ofProfile(p *config.SharedConfig) (aws.CredentialsProvider, err
 		return i.assumeRole(p, from), err
 	case p.CredentialSource != "":
 		return nil, fmt.Errorf("the credential_source of the profile %s needs these variables or credentials=iam", p.Profile)
-	case p.WebIdentityTokenFile != "":
-		return i.webIdentity(p.WebIdentityTokenFile, p.RoleARN, p.RoleSessionName), nil
 	case p.SSORoleName != "" || p.LoginSession != "":
 		return i.signedIn(p.Profile)
 	case p.CredentialProcess != "":

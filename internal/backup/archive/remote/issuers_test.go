@@ -108,6 +108,8 @@ func TestSourcesOfKeys(t *testing.T) {
 		"profile third":          {false, container + webToken, ownKeys, "own"},
 		"bucket's server as STS": {true, webToken + " AWS_ENDPOINT_URL_STS=", "", "web(jwt)"},
 		"token in a profile":     {false, "", "role_arn=r\nweb_identity_token_file=token", "r(jwt)"},
+		"token before keys":      {false, "", "role_arn=r\nweb_identity_token_file=token\n" + ownKeys, "r(jwt)"},
+		"only AWS_PROFILE":       {false, " AWS_DEFAULT_PROFILE=other", ownKeys, "own"},
 		"its own source":         {false, "", "role_arn=r\nsource_profile=default\n" + ownKeys, "r(own)"},
 		"chain": {
 			false, "", "role_arn=r\nsource_profile=p\nexternal_id=+x\n[profile p]\nrole_arn=q\nsource_profile=k\n[profile k]\n" + ownKeys,

@@ -43,6 +43,7 @@ type keyring struct {
 	source  keySource
 	signing *credentials.Credentials // the library's copy of current
 	current atomic.Pointer[aws.Credentials]
+	refused atomic.Bool // the server has refused current, so its source may have other keys
 
 	turn    chan struct{}       // its one slot guards the fields below
 	profile config.SharedConfig // the profile from which current follows
@@ -58,7 +59,7 @@ func newKeyring(source keySource) *keyring {
 	return k
 }
 
-// refresh gets new keys if the current ones expire soon, or if the profile has changed.
+// refresh gets new keys if the current ones expire soon or were refused, or if the profile has changed.
 func (k *keyring) refresh(ctx context.Context) error {
 	select {
 	case k.turn <- struct{}{}:
@@ -97,7 +98,7 @@ func (k *keyring) update(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if time.Now().Before(k.renewAt) && reflect.DeepEqual(profile, k.profile) {
+	if !k.refused.Load() && time.Now().Before(k.renewAt) && reflect.DeepEqual(profile, k.profile) {
 		return nil
 	}
 	provider, err := k.source.provider(&profile)
@@ -116,10 +117,20 @@ func (k *keyring) update(ctx context.Context) error {
 		lifetime = time.Until(keys.Expires)
 	}
 	k.profile = profile
-	k.renewAt = time.Now().Add(lifetime / 5 * 4)
+	// Keys expire by the wall clock, which also runs while the machine sleeps.
+	k.renewAt = time.Now().Round(0).Add(lifetime / 5 * 4)
+	k.refused.Store(false)
 	k.current.Store(&keys)
 	k.signing.Expire()
 	return nil
+}
+
+// noteRefusal lets the next update get new keys if the code of a refusal blames the current ones.
+func (k *keyring) noteRefusal(code string) {
+	switch code {
+	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
+		k.refused.Store(true)
+	}
 }
 
 // Retrieve implements [credentials.Provider].

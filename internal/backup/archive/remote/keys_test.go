@@ -61,6 +61,24 @@ func TestKeysAreRenewedBeforeTheyExpire(t *testing.T) {
 	}
 }
 
+func TestRefusedKeysAreReplaced(t *testing.T) {
+	scenario(t, "without an expiry", func(t *testing.T, s *server) {
+		a := s.openWith(numbered(0))
+		s.fault = func(*http.Request) *http.Response {
+			s.fault = nil
+			return reply(http.StatusForbidden, "<Error><Code>InvalidAccessKeyId</Code></Error>")
+		}
+		wantError(t, list(t.Context(), a), "does not know the access key")
+		for range 2 {
+			pass(t.Context(), rereadTime)
+			must.OK(t, list(t.Context(), a))
+			if key, _ := signer(s.last()); key != "2" {
+				t.Errorf("the request has the key %s", key)
+			}
+		}
+	})
+}
+
 func TestKeysAreRenewedWithinAListing(t *testing.T) {
 	scenario(t, "two pages", func(t *testing.T, s *server) {
 		s.fault = func(r *http.Request) *http.Response {

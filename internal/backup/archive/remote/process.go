@@ -11,6 +11,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"golang.org/x/term"
 )
 
 // The syntax of a command line. A backslash is an ordinary character, as in the paths of Windows.
@@ -33,7 +34,10 @@ func (p process) Retrieve(ctx context.Context) (aws.Credentials, error) {
 		return aws.Credentials{}, errors.New("the credential_process is empty: name a program")
 	}
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Stderr = os.Stderr
+	if atTerminal() {
+		// The process may ask for a password. Elsewhere, its messages would put secrets into a log.
+		cmd.Stderr = os.Stderr
+	}
 	// A child that outlives the process may keep its output open.
 	cmd.WaitDelay = time.Second
 	cancelWithChildren(cmd)
@@ -44,9 +48,15 @@ func (p process) Retrieve(ctx context.Context) (aws.Credentials, error) {
 		return keys, nil
 	case ctx.Err() != nil:
 		err = errors.New("it has not ended")
+	case cmd.Process == nil:
+		// The error would repeat the first word, which has the arguments if quotes enclose them.
+		err = errors.New("its program cannot be started: check its path, its permissions and the quotes")
 	case cmd.ProcessState != nil && cmd.ProcessState.Success() && !errors.Is(err, exec.ErrWaitDelay):
 		// The SDK's error would repeat the output, which may have a secret.
 		err = errors.New(`its output is not JSON with "Version": 1, AccessKeyId and SecretAccessKey`)
 	}
-	return keys, fmt.Errorf("the credential_process %s fails (%w): run it yourself as the same user to see why", words[0], err)
+	return keys, fmt.Errorf("the credential_process fails (%w): run it yourself as the same user to see why", err)
 }
+
+// atTerminal reports whether a person sees the standard error of this process.
+func atTerminal() bool { return term.IsTerminal(int(os.Stderr.Fd())) }

@@ -3,11 +3,8 @@
 package remote
 
 import (
-	"os"
 	"os/exec"
 	"syscall"
-
-	"golang.org/x/term"
 )
 
 // cancelWithChildren makes the cancellation of a command end its children, too. Otherwise each attempt with a script
@@ -15,7 +12,7 @@ import (
 //
 // At a terminal, the command stays in this process group, because no other group may read a password there.
 func cancelWithChildren(cmd *exec.Cmd) {
-	if term.IsTerminal(int(os.Stderr.Fd())) {
+	if atTerminal() {
 		return
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

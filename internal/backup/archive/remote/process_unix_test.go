@@ -26,7 +26,9 @@ func TestCommandLinesOfAProcess(t *testing.T) {
 	const text = `IFS='|'; printf '{"Version": 1, "AccessKeyId": "<%s>", "SecretAccessKey": "s"}' "$*"`
 	paths := strings.NewReplacer("PLAIN", script(t, "keys", text), "SPACED", script(t, "my keys", text))
 	for line, want := range map[string]string{
-		`PLAIN`:                             "<>",
+		`PLAIN`:          "<>",
+		`'SPACED' 'a b'`: "<a b>",
+		"PLAIN a\n# credential_process = \"PLAIN a\"": "<a>",
 		`"SPACED"`:                          "<>",
 		`"SPACED" one "two and three"`:      "<one|two and three>",
 		`PLAIN --name="a b" 'c d' "" $HOME`: "<--name=a b|c d||$HOME>",
@@ -58,6 +60,19 @@ func TestErrorsOfAProcessShowNoSecret(t *testing.T) {
 	} {
 		_, err := process(script(t, "keys", text) + " --password hunter2").Retrieve(t.Context())
 		wantError(t, err, want)
+	}
+	_, err := process(`"/missing --password hunter2"`).Retrieve(t.Context())
+	wantError(t, err, "cannot be started")
+}
+
+func TestMessagesOfAProcessStayOutOfTheLog(t *testing.T) {
+	stderr, log := os.Stderr, filepath.Join(t.TempDir(), "log")
+	os.Stderr = must.Get(os.Create(log))(t)
+	defer func() { os.Stderr = stderr }()
+	_, err := process(script(t, "keys", "echo hunter2 >&2; exit 3")).Retrieve(t.Context())
+	wantError(t, err, "exit status 3")
+	if text := must.Get(os.ReadFile(log))(t); len(text) > 0 {
+		t.Errorf("the log has %q", text)
 	}
 }
 

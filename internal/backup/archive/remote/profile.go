@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"regexp"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/config"
@@ -52,12 +53,22 @@ func (f sharedFiles) load(name string) (config.SharedConfig, error) {
 	})
 	// The SDK removes a quote from each end of a value, which breaks AWS's own example: "/a/program" "an argument".
 	for p := &profile; p != nil; p = p.Source {
-		quoted := `"` + p.CredentialProcess + `"`
-		if p.CredentialProcess != "" && strings.Contains(configText+keysText, quoted) {
-			p.CredentialProcess = quoted
-		}
+		p.CredentialProcess = withQuotes(p.CredentialProcess, configText+"\n"+keysText)
 	}
 	return profile, err
+}
+
+// withQuotes returns a credential_process with the quotes that enclose it in the text of the shared files, if any.
+func withQuotes(line, text string) string {
+	if line == "" {
+		return ""
+	}
+	value := regexp.QuoteMeta(strings.ToValidUTF8(line, "\uFFFD"))
+	setting := regexp.MustCompile(`(?m)^\s*(?i:credential_process)\s*[=:]\s*(["'])` + value + `["']\s*(?:[#;]|$)`)
+	if m := setting.FindStringSubmatch(text); m != nil {
+		return m[1] + line + m[1]
+	}
+	return line
 }
 
 // readShared returns the text of a shared file. It refuses the files that the SDK would silently skip or misread, or
