@@ -9,13 +9,20 @@ import (
 	"slices"
 )
 
+// beginInUTF16 is in a block that PowerShell has appended to a file.
+const beginInUTF16 = "B\x00E\x00G\x00I\x00N"
+
 // Certificates returns the usable certificates in a PEM file, and ignores its other content, such as a key. Unlike
 // [x509.CertPool.AppendCertsFromPEM], it also returns an error if one is unusable, or if there is none. The error's text
 // continues a sentence that begins with the name of the file.
 func Certificates(content []byte) (usable []*x509.Certificate, first error) {
+	text := PEM(content)
+	if bytes.Contains(text, []byte(beginInUTF16)) {
+		first = errors.New("holds a part in UTF-16: save the whole file as UTF-8")
+	}
 	// Each block is decoded alone, because package pem skips a damaged one.
 	number := 0
-	_, blocks, _ := bytes.Cut(slices.Concat([]byte("\n"), PEM(content)), []byte("\n"+pemBegin))
+	_, blocks, _ := bytes.Cut(slices.Concat([]byte("\n"), text), []byte("\n"+pemBegin))
 	for block := range bytes.SplitSeq(blocks, []byte("\n"+pemBegin)) {
 		header, _, _ := bytes.Cut(block, []byte("\n"))
 		kind, _, _ := bytes.Cut(bytes.TrimSpace(header), []byte("-"))
@@ -29,7 +36,7 @@ func Certificates(content []byte) (usable []*x509.Certificate, first error) {
 			first = fmt.Errorf("holds an unusable certificate, number %d in the file (%w): replace or remove it", number, err)
 		}
 	}
-	if number == 0 {
+	if number == 0 && first == nil {
 		return nil, errors.New("holds no certificate in PEM form")
 	}
 	return usable, first

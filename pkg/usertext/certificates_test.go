@@ -46,6 +46,7 @@ func TestCertificates(t *testing.T) {
 		"only that":      {mapped, 0, "number 1 in the file (x509: SAN"},
 		"damaged":        {strings.Replace(good, "\n", "\n?", 1) + good, 1, "number 1 in the file (its text is damaged"},
 		"no dashes":      {good + strings.Replace(good, "CERTIFICATE-----", "CERTIFICATE", 1), 1, "number 2 in the file"},
+		"two encodings":  {good + must.Get(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(good))(t), 1, "UTF-16"},
 		"cut off":        {good + good[:100], 1, "number 2 in the file (its text is damaged or incomplete)"},
 		"trust settings": {good + block("TRUSTED CERTIFICATE", slices.Concat(issue(), []byte{0x30, 0})), 1, "openssl x509"},
 		"empty":          {"", 0, "no certificate in PEM form"},

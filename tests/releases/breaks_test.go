@@ -40,7 +40,7 @@ var breaks = []intendedBreak{
 	{step: "A rolling upgrade starts from 0.9.0"},
 	{step: "An unusable certificate in a CA file"},
 	{step: "The AWS SDK now reads the shared files"},
-	{step: "`rebuild` and `rejoin` refuse a line of an environment file"},
+	{step: "Commands that read a member's environment file"},
 	{step: "A response with the status 415"},
 }
 
