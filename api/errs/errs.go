@@ -65,7 +65,7 @@ func KindOf(err error) Kind {
 }
 
 // FromText returns the error with exactly this text, or false if there is none. The text may lack
-// [ResponseLimit], or be that of a [PrefixQuota].
+// the name of the flag for large responses, or be that of a [PrefixQuota].
 func FromText(text string) (*Error, bool) {
 	if details, ok := strings.CutPrefix(text, ErrPrefixQuota.text+": "); ok {
 		return PrefixQuota(details), true

@@ -1,8 +1,8 @@
 package errs
 
-// ResponseLimit is the end of the texts of ErrResponseTooLarge and ErrAppliedResponseTooLarge. Members
+// responseLimit is the end of the texts of ErrResponseTooLarge and ErrAppliedResponseTooLarge. Members
 // of 0.9.0 send these texts to package client without it.
-const ResponseLimit = " (see --max-response-bytes)"
+const responseLimit = " (see --max-response-bytes)"
 
 // Errors of reads, writes, transactions, compaction and watches.
 var (
@@ -35,10 +35,10 @@ var (
 	ErrRequestTooLarge = newError(InvalidArgument, "etcdserver: request is too large")
 	// ErrResponseTooLarge means that the response would be larger than --max-response-bytes. The
 	// request has not changed anything.
-	ErrResponseTooLarge = newError(ResourceExhausted, "coordd: the response is too large: read fewer keys at a time, with a limit or RangeStream"+ResponseLimit)
+	ErrResponseTooLarge = newError(ResourceExhausted, "coordd: the response is too large: read fewer keys at a time, with a limit or RangeStream"+responseLimit)
 	// ErrAppliedResponseTooLarge means that the request was applied, but that the response is
 	// larger than --max-response-bytes.
-	ErrAppliedResponseTooLarge = newError(Unknown, "coordd: the request was applied, but the response is too large: read the keys with another request"+ResponseLimit)
+	ErrAppliedResponseTooLarge = newError(Unknown, "coordd: the request was applied, but the response is too large: read the keys with another request"+responseLimit)
 	// ErrTooManyRequests means that too many writes are in progress. It is sent with the code
 	// Unknown.
 	ErrTooManyRequests = newUnknown(ResourceExhausted, "etcdserver: too many requests")

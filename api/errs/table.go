@@ -122,7 +122,7 @@ func index(list []*Error) map[string]*Error {
 	m := make(map[string]*Error, len(list))
 	for _, e := range list {
 		m[e.text] = e
-		m[strings.TrimSuffix(e.text, ResponseLimit)] = e
+		m[strings.TrimSuffix(e.text, responseLimit)] = e
 	}
 	return m
 }

@@ -39,7 +39,7 @@ func TestLockOncePer(t *testing.T) {
 		for _, format := range []string{"simple", "table", "json", "fields"} {
 			tl.want("locks|j|-w|"+format, 0, "succeeded")
 		}
-		tl.want("lock|list|j", 0, "nobody holds it")
+		tl.want("locks|j/", 0, "nobody holds")
 		tl.want("del|j.last-run", 0, "1")
 	}
 	tl.wantLock("--once-per=0|j|true", exit.Arguments, "at least 1s")

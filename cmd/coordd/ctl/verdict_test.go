@@ -140,7 +140,7 @@ func TestEndpointsWithoutDiagnostics(t *testing.T) {
 			seen, step string
 		}{
 			{"proxy:2379", doctor.Advice, "a proxy with a namespace", "Keep it in the endpoints of its clients"},
-			{"other:2379", doctor.Urgent, "a peer port, etcd", "use the member's client URL"},
+			{"other:2379", doctor.Urgent, "a peer port or etcd", "use the member's client URL"},
 			{"balancer:2379", doctor.Urgent, "HTTP status 404", "use HTTP/2 to the members"},
 		} {
 			flags := "--endpoints " + c.endpoint + ",m1:2379"

@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 )
 
 // keep gets each description that healthy returns. Tests change it afterwards.
@@ -108,7 +109,7 @@ func AllAnswers(t *testing.T) (all [][]Answer) {
 	one, other := healthy(3), healthy(4)
 	other.Header.ClusterId++
 	// Examine needs the first error, and the CLI gets the second one from a server.
-	inNamespace := errors.Join(ErrNamespace, status.Error(codes.Unimplemented, "is not supported in a namespace"))
+	inNamespace := errors.Join(ErrNamespace, errcode.Status(codes.Unimplemented, advice.Errorf(advice.NotInNamespace, "refused")).Err())
 	return slices.Concat(all, [][]Answer{
 		{{Description: one}, {Description: other}},
 		{{Description: one}, {Err: errors.New("no")}},
