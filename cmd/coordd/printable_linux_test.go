@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -213,6 +214,7 @@ func TestEachCommandHasARowWithNames(t *testing.T) {
 }
 
 func TestNamesStayText(t *testing.T) {
+	testlong.Skip(t)
 	t.Run("pipe", func(t *testing.T) { runNameRows(t, false) })
 	t.Run("terminal", func(t *testing.T) { runNameRows(t, true) })
 }

@@ -60,6 +60,7 @@ func clusterWithSecret(t *testing.T) (member, asRoot string) {
 }
 
 func TestClusterWithSecret(t *testing.T) {
+	testlong.Skip(t)
 	member, _ := clusterWithSecret(t)
 	plain := fmt.Appendf(nil, `{"size":1,"basePort":%d}`, testport.Reserve(t, 2))
 	must.OK(t, os.Mkdir("plain", 0o700), os.WriteFile("plain/cluster.json", plain, 0o600))
@@ -98,6 +99,7 @@ func TestProxiesRefuseWrongCredentials(t *testing.T) {
 }
 
 func TestGatewayWithCredentials(t *testing.T) {
+	testlong.Skip(t)
 	member, asRoot := clusterWithSecret(t)
 	succeeds(t, "credentials gateway --out gateway"+asRoot)
 	address := testport.Address(t)
@@ -147,6 +149,7 @@ func TestGRPCProxyWithCredentials(t *testing.T) {
 
 // The files of a user arrive after the start of the proxy.
 func TestGRPCProxyChecksRenewedCredentials(t *testing.T) {
+	testlong.Skip(t)
 	member, asRoot := clusterWithSecret(t)
 	succeeds(t, "credentials proxy --proxy 127.0.0.1 --out proxy"+asRoot)
 	o := &grpcProxyFlags{credentials: "proxy", maxReceive: 1 << 20}

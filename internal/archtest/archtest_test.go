@@ -12,10 +12,13 @@ import (
 	"testing/fstest"
 
 	"golang.org/x/tools/txtar"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // TestRepository applies the rules to this repository.
 func TestRepository(t *testing.T) {
+	testlong.Skip(t)
 	tree, err := Load(os.DirFS("../.."))
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // The old disk is back after a restore. The steps lead to the later data, and overrule comes last.
@@ -88,6 +89,7 @@ func (l *lab) awaitArchiveCheck() {
 
 // A wiped member has begun empty beside its archive. The steps keep the writes of both clusters.
 func TestDoctorEmptyStart(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
@@ -115,6 +117,7 @@ func TestDoctorEmptyStart(t *testing.T) {
 
 // Two clusters serve, and know of each other only through the archive. On both, the first choice is the later one.
 func TestDoctorSplitBrainInArchive(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))

@@ -504,6 +504,7 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 
 // A rebuilt cluster without --join can stay smaller, also after an interrupted attempt and a restart.
 func TestRebuiltClusterStaysSmaller(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.want("put k v", 0)

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -60,6 +61,7 @@ func (tl *tool) behindProxy(prefix string, silent bool, more ...client.Option) f
 
 // Commands that compare a client's keys with a snapshot, another client or a role use the same names, or refuse.
 func TestNamesBehindProxy(t *testing.T) {
+	testlong.Skip(t)
 	const hidden = "does not report its namespace"
 	for name, c := range map[string]struct {
 		prefix string

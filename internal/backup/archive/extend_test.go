@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestCheckListsFewOfManySnapshots(t *testing.T) {
@@ -26,6 +27,7 @@ func TestCheckListsFewOfManySnapshots(t *testing.T) {
 
 // An operator has chosen one side of a fork, and has kept the other one.
 func TestCheckBesideAnOldFork(t *testing.T) {
+	testlong.Skip(t)
 	// The chosen side has two pages of short logs, and then many pages of long ones.
 	const short, step = 2 * pageNames, 1000
 	const end = short + 18*pageNames*step

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -166,6 +167,7 @@ func (r *randomArchive) answers(c *Catalog) (all []string) {
 }
 
 func TestRunsChangeNoAnswer(t *testing.T) {
+	testlong.Skip(t)
 	eachRandomArchive(t, func(r *randomArchive) {
 		got := r.answers(r.open(r.sizes))
 		for i, want := range r.answers(r.open(noFolding)) {
@@ -250,6 +252,7 @@ func ownNames(c *Catalog, w *Window) map[string]bool {
 }
 
 func TestRunsAreDiscardedLikeTheModel(t *testing.T) {
+	testlong.Skip(t)
 	eachRandomArchive(t, func(r *randomArchive) {
 		model := r.open(noFolding)
 		for i, w := range model.windows() {

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 const (
@@ -165,6 +166,7 @@ var largeJobs = []struct {
 
 // Without runs, the logs alone would take 12 MB.
 func TestMemoryOfALargeArchive(t *testing.T) {
+	testlong.Skip(t)
 	for _, job := range largeJobs {
 		if got := newBusyBucket(t, 150_000).heapOf(job.run); got > job.limitMB {
 			t.Errorf("%s needs %.1f MB, want at most %.0f", job.name, got, job.limitMB)

@@ -11,9 +11,11 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestReplayThroughRuns(t *testing.T) {
+	testlong.Skip(t)
 	const puts, firstRevision = 4100, 7
 	c := expiryArchive(t)
 	end := c.Clusters[0].Windows[0].End()

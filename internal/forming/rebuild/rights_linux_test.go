@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -27,6 +28,7 @@ func needCapabilities(t *testing.T) {
 
 // At each step of a rebuild in turn, a directory of the member becomes a link to the files of another member.
 func TestLateLinksChangeNoOtherFiles(t *testing.T) {
+	testlong.Skip(t)
 	needCapabilities(t)
 	d := datadir.Dir{Root: t.TempDir()}
 	d.WAL = filepath.Join(d.Root, "wal")

@@ -43,6 +43,7 @@ func eachWrapper(t *testing.T, job string, test func(t *testing.T, script string
 const stubborn = `trap '' TERM HUP; (cat <&3 &); cat <&3 & echo begun; echo $$; wait`
 
 func TestWrappedJobEnds(t *testing.T) {
+	testlong.Skip(t)
 	eachWrapper(t, stubborn, func(t *testing.T, script string) {
 		for s, want := range map[syscall.Signal]string{syscall.SIGUSR1: "Spared:false", syscall.SIGTERM: "Spared:false", syscall.SIGKILL: ""} {
 			for _, onTerminal := range []bool{false, true} {

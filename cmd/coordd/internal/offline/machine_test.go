@@ -25,6 +25,7 @@ import (
 	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/probecases"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -58,6 +59,7 @@ func seenByCommand(t *testing.T, root, line string) (c *embed.Config, warnings s
 
 // In each row, a member starts with args and variables. The command must then find its name, files and addresses.
 func TestCommandsSeeWhatTheMemberSees(t *testing.T) {
+	testlong.Skip(t)
 	const (
 		clients = " --listen-client-urls http://CLIENT --advertise-client-urls http://CLIENT"
 		urls    = " --listen-peer-urls http://PEER --initial-advertise-peer-urls http://PEER" + clients

@@ -23,6 +23,7 @@ func completes(r *http.Request) bool {
 }
 
 func TestLargeUploads(t *testing.T) {
+	testlong.Skip(t)
 	scenario(t, "the error of the source looks like an end", func(t *testing.T, s *server) {
 		source := io.MultiReader(bytes.NewReader(make([]byte, partBytes+1)), iotest.ErrReader(io.ErrUnexpectedEOF))
 		if err := s.open(plainURL).Put(t.Context(), "name", source, -1); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -97,6 +98,7 @@ func TestWriteOnce(t *testing.T) {
 }
 
 func TestServerSideEncryption(t *testing.T) {
+	testlong.Skip(t)
 	for parameters, want := range map[string]string{"": "[] []", "&sse=AES256": "[AES256] []", "&sse=aws:kms&kms-key=alias/k": "[aws:kms] [alias/k]"} {
 		scenario(t, parameters, func(t *testing.T, s *server) {
 			a := s.open(plainURL + parameters)
