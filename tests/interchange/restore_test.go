@@ -22,7 +22,7 @@ func restoreOwn(t *testing.T, path string, change func(r *own.Restoring)) string
 	if change != nil {
 		change(&r)
 	}
-	if _, err := own.Restore(r); err != nil {
+	if _, err := own.Restore(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
 	return dir
