@@ -26,9 +26,23 @@ type edit struct{ file, old, new string }
 var breaks = []intendedBreak{
 	{
 		step: "`--revision-clock` and `--keep-format-level` are gone",
+		gone: []string{
+			"coordd backup restore --keep-format-level",
+			"coordd backup restore --revision-clock",
+			"coordd import --revision-clock",
+			"coordd recover --keep-format-level",
+			"coordd recover --revision-clock",
+			"coordd snapshot restore --keep-format-level",
+			"coordd snapshot restore --revision-clock",
+		},
 	},
 	{
 		step: "`--for-release` is gone",
+		gone: []string{
+			"coordd backup restore --for-release",
+			"coordd recover --for-release",
+			"coordd snapshot restore --for-release",
+		},
 	},
 	{
 		step:  "In package `snapshot`",

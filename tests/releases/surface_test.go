@@ -74,13 +74,14 @@ func userManual(t *testing.T, source string) string {
 	return text.String()
 }
 
-// shows reports whether a manual has a command, or the name of a flag or key.
+// shows reports whether a manual has a key, a command, or both a command and its flag.
 func shows(manual, item string) bool {
-	_, name, _ := strings.Cut(item, " ")
-	if _, flag, ok := strings.Cut(item, " -"); ok {
-		name = "-" + flag
+	has := func(name string) bool {
+		return regexp.MustCompile(`[^\w-]` + regexp.QuoteMeta(name) + `[^\w-]`).MatchString(manual)
 	}
-	return regexp.MustCompile(`[^\w-]` + regexp.QuoteMeta(name) + `[^\w-]`).MatchString(manual)
+	item, flag, isFlag := strings.Cut(item, " -")
+	_, name, _ := strings.Cut(item, " ")
+	return has(strings.TrimSpace(name)) && (!isFlag || has("-"+flag))
 }
 
 // pages are the paths that are not in api/openapi.json.
