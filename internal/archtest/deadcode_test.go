@@ -70,6 +70,7 @@ func TestNoDeadCode(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(root, users), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = os.RemoveAll(filepath.Join(root, users)) }) // Git ignores it
 	if err := os.WriteFile(filepath.Join(root, users, "main.go"), []byte(usersProgram(tree)), 0o644); err != nil {
 		t.Fatal(err)
 	}

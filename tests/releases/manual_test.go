@@ -21,7 +21,7 @@ func forUsers(name string) bool {
 		slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(name, folder) })
 }
 
-// withPreviousManual returns a copy of the current source in which all files for users are those of the previous release.
+// withPreviousManual returns a copy of the current source whose files for users are those of the previous release.
 func withPreviousManual(t *testing.T) (dir string, examples []string) {
 	dir = t.TempDir()
 	add := func(source, name string) {
