@@ -10,11 +10,6 @@ import (
 	"github.com/coordd/coordd/internal/disk/osfile"
 )
 
-// Adopt prepares a copy of another data file for the first member of a new cluster. It removes the
-// position, which refers to the log of another cluster, and sets the version of the layout. The file
-// may come from etcd 3.5 or later. Adopt makes the file durable, so a copy need not be synced before.
-func Adopt(path string, o Options) error { return edit(path, o, adopt) }
-
 // AcceptContents makes the checksum in a closed file match its contents, whatever has changed them. If a
 // branch is damaged but all pages can be read, it first writes the contents to new pages.
 func AcceptContents(path string, o Options) error {
@@ -71,7 +66,7 @@ func openChecked(path string, o Options) (db *dataFile, found opening, err error
 	return db, found, nil
 }
 
-// adopt does the changes of Adopt.
+// adopt does the changes of [Options.Adopt].
 func adopt(tx *bbolt.Tx) error {
 	if tx.Bucket([]byte(BucketKey.String())) == nil {
 		return fmt.Errorf("%w: it has no bucket %s", errDamaged, BucketKey)

@@ -19,7 +19,8 @@ func CheckStorageVersion(version string) error {
 		"the data have the storage version %q, and this release of coordd reads those of etcd 3.5 to 3.7", version)
 }
 
-// FromEtcd prepares a closed copy of a data file of etcd for writing. Unlike [Adopt], it keeps the position.
+// FromEtcd prepares a closed copy of a data file of etcd for writing. Unlike [Options.Adopt], it keeps the
+// position.
 func FromEtcd(path string, o Options) error { return relabel(path, o, storageVersion) }
 
 // ToEtcd prepares a closed copy of a data file for the release of etcd with this storage version. The

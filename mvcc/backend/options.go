@@ -69,7 +69,9 @@ type Options struct {
 	// reads the other buckets with system calls first, so a disk that hangs blocks no page fault. A machine of
 	// package apply opens such a file with an empty key-value store.
 	TablesOnly bool
-	// Adopt does the changes of [Adopt] first, without a sweep of its own.
+	// Adopt first prepares a copy of another data file for the first member of a new cluster. It removes the position,
+	// which refers to the log of another cluster, and sets the version of the layout. The file may come from etcd 3.5
+	// or later.
 	Adopt bool
 	// CommitBy, if set, is called on the committer's goroutine for each commit. It must call write, which
 	// writes the file, or return an error, which fails the commit. It may delay both, as a slow disk does.

@@ -363,7 +363,7 @@ func TestSavedIndexOfAnotherFile(t *testing.T) {
 		}
 	}
 	for name, f := range map[string]func(path string) error{
-		"adopted":  func(path string) error { return Adopt(path, Options{}) },
+		"adopted":  func(path string) error { return edit(path, Options{}, adopt) },
 		"accepted": func(path string) error { return AcceptContents(path, Options{}) },
 		"for etcd": func(path string) error { return ToEtcd(path, "3.6.0", Options{}) },
 		"etcd has run": change(func(meta *bbolt.Bucket) error {

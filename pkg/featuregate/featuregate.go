@@ -57,7 +57,7 @@ type State struct {
 
 // Gates holds the features of a program and their settings. Use [New] to create one. Set must not
 // run at the same time as any other method. All other methods may be called from any goroutine.
-// *Gates implements the Value interfaces of the packages flag and pflag.
+// *Gates implements the Value interface of package flag.
 type Gates struct {
 	specs map[Feature]Spec
 	set   map[Feature]bool // the settings, including those of allAlpha and allBeta
@@ -168,6 +168,3 @@ func (g *Gates) String() string {
 	}
 	return strings.Join(parts, ",")
 }
-
-// Type implements the Value interface of package pflag.
-func (g *Gates) Type() string { return "mapStringBool" }
