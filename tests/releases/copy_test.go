@@ -105,10 +105,13 @@ func TestCopyOfTwoMembersBesidePreviousRelease(t *testing.T) {
 	// Only a cluster that starts can be quarantined.
 	production.Kill()
 	production.Start(t)
+	// Production still lists both members, so it raises the alarm SPLIT. Both clusters keep serving.
+	awaitLog(t, production.Members[0], "each has a member with the same name and address")
 	must.Get(production.Etcd(t).Put(t.Context(), "k", "production"))(t)
+	run(t, current, "put", "k", "copy again", "--endpoints", second.ClientURL)
 	for _, m := range all.Members {
-		if log := m.Log(); strings.Contains(log, "alarm SPLIT") || strings.Contains(log, "stands aside") {
-			t.Errorf("%s has found a conflict:\n%s", m.Name, log)
+		if log := m.Log(); strings.Contains(log, "stands aside") {
+			t.Errorf("%s is quarantined:\n%s", m.Name, log)
 		}
 	}
 }
