@@ -9,8 +9,9 @@
 #                    is their number; the default is 5. PACKAGES and ONLY select tests, LOAD is idle or busy,
 #                    and SEED is the first seed. A failure prints the command that repeats it.
 #   make test-long   test real processes with etcd's client, and run the tests of the simulation
-#   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
-#                    A test is skipped if its program is not installed. SHORT=1 leaves out the long tests.
+#   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium, and
+#                    test the benchmarks. A test is skipped if its program is not installed. SHORT=1 leaves out
+#                    the long tests, and etcd 3.5.
 #   make conformance test the contract of etcd's API and flags. With ETCD=3.7, test etcd instead of coordd.
 #   make kubestorage run Kubernetes' own storage tests on one and three members. ETCD is as for make conformance.
 #   make faults      test real processes under faults, for about a minute
@@ -99,9 +100,9 @@ modules := tests tests/clients tests/kubestorage tools tools/dist
 core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply) ./client
 
 # The packages of the module tests/ that have a target of their own. make test LONG=1 runs all others.
-interop := recovery archive commands front inputs interchange monitoring takeover
+interop := recovery archive commands front inputs interchange monitoring takeover helm bench
 long    := integration scenarios load
-apart   := $(interop) $(long) helm install arm conformance power damage releases robustness hosts python
+apart   := $(interop) $(long) install arm conformance power damage releases robustness hosts python
 
 # The packages of the module tests/ that make test runs.
 quick := ./cluster ./soak
@@ -143,7 +144,7 @@ dist:
 
 # The packages that take longest come first, so that they do not run alone at the end.
 # These tests have no -count, so go test reuses the results of the packages that a change does not affect.
-slowest_first := ./server ./embed ./cmd/coordd/ctl ./...
+slowest_first := ./cmd/coordd ./cmd/coordd/ctl ./embed ./server ./...
 test_packages  = $(lazy_gc) $(GO) test -vet=off -timeout 20m $(at_once) $(1) $(slowest_first)
 
 # With fixed seeds, the verdict does not depend on chance. make shuffle draws new ones.
@@ -176,7 +177,7 @@ test-long: build
 
 interop: build
 	$(call beside,cd tests/clients && $(test_program) $(short) ./...,\
-		cd tests && $(test_program) $(short) $(interop:%=./%) && $(test_program) $(short) ./helm)
+		cd tests && $(test_program) $(short) $(interop:%=./%/...))
 
 conformance: build
 	cd tests && COORDD_TEST_ETCD=$(ETCD) $(test_program) $(at_once) ./conformance/...

@@ -262,6 +262,7 @@ func TestDamagedObject(t *testing.T) {
 }
 
 func TestEarlierSnapshotReplacesADamagedOne(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	identity, recipient := newIdentity(t)

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -133,6 +134,7 @@ func TestCopyOnRetiredMachine(t *testing.T) {
 // Production was restored from a snapshot, so its archive lacks the source of the copy. The copy runs on a machine that
 // production has retired since, and has production's --backup-url.
 func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	earlier := cluster.New(t, 1)
 	cluster.Eventually(t, waitTimeout, func() error {
@@ -172,6 +174,7 @@ func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
 
 // The settings of the second member list production.
 func TestJoinerKnowsThatItIsACopy(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	for _, flag := range []string{"--join", "--initial-cluster"} {
 		t.Run(flag, func(t *testing.T) {
@@ -203,6 +206,7 @@ func TestJoinerKnowsThatItIsACopy(t *testing.T) {
 
 // Production has stopped. A wiped machine of it finds only the copy in its --join.
 func TestCopyAdmitsItsSourceOnlyByForce(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)
@@ -221,6 +225,7 @@ func TestCopyAdmitsItsSourceOnlyByForce(t *testing.T) {
 
 // Staging begins empty. Before its second refresh, production is restored.
 func TestRefreshByRebuild(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	theirs, ours := t.TempDir(), t.TempDir()
 	production := cluster.New(t, 1, "--backup-url", theirs)
@@ -268,6 +273,7 @@ func TestRefreshByRebuild(t *testing.T) {
 
 // All voters are restored at once: from a snapshot, from the archive, and from a snapshot of staging itself.
 func TestRefreshByRestore(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	theirs, ours := t.TempDir(), t.TempDir()
 	production := cluster.New(t, 1, "--backup-url", theirs)
@@ -300,6 +306,7 @@ func TestRefreshByRestore(t *testing.T) {
 
 // The operator has run the command on the machine of production.
 func TestCopyIsUndone(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	c := cluster.New(t, 1)
 	m := c.Members[0]
@@ -321,6 +328,7 @@ func TestCopyIsUndone(t *testing.T) {
 }
 
 func TestCopyOfAnEarlierClusterWarnsOnItsSuccessor(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)
@@ -337,6 +345,7 @@ func TestCopyOfAnEarlierClusterWarnsOnItsSuccessor(t *testing.T) {
 
 // A failed restore with the flag leaves its record, which must not make a copy of the next one.
 func TestRestoreAfterInterruptedCopy(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	production := cluster.New(t, 1)
 	snapshot := snapshotOf(t, production, "v")

@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -69,6 +70,7 @@ func TestRebuildInvitesMissingVoters(t *testing.T) {
 // The cluster was rebuilt on a read replica, and the voter in its --join has returned. That voter then leaves, and
 // another cluster gets the addresses of the two that have not returned.
 func TestRestartedReplicasInviteNoStrangers(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	for _, host := range []string{"127.0.0.1", "localhost"} {
 		t.Run(host, func(t *testing.T) { restartReplicasBesideStrangers(t, host) })
@@ -144,6 +146,7 @@ func wantInvitations(t *testing.T, c *cluster.Cluster, r1 *cluster.Member) {
 
 // After a rebuild on a read replica, that member runs with other settings before the wiped voters start.
 func TestInvitationsOutlastOtherSettings(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	c, voters, r1 := stoppedWithReplica(t)
 	wipe(t, voters...)
@@ -163,6 +166,7 @@ func TestInvitationsOutlastOtherSettings(t *testing.T) {
 
 // --force-new-cluster keeps the cluster's id, with which an old voter answers until it is quarantined.
 func TestInvitationsOutlastAnOldVoter(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	c, voters, r1 := stoppedWithReplica(t)
 	r1.Use(cluster.Program(t), "--force-new-cluster", "--join", voters[0].PeerURL)

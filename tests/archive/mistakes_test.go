@@ -149,6 +149,7 @@ func TestStagingWithTheFlagsOfProduction(t *testing.T) {
 }
 
 func TestWrongSettingStopsOnlyAFirstStart(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	dir := t.TempDir()
 	_, recipient := newIdentity(t)

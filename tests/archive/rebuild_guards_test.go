@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -55,6 +56,7 @@ func TestRebuildOfSecureMemberWithoutKeys(t *testing.T) {
 }
 
 func TestRebuildNamesLostRevocations(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "backup.db")
 	m, do := memberWithSecret(t)
@@ -77,6 +79,7 @@ func TestRebuildNamesLostRevocations(t *testing.T) {
 }
 
 func TestRebuildWithAlarmCorrupt(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	c := cluster.New(t, 3)
 	right, wrong := c.Members[0], c.Members[1]
@@ -107,6 +110,7 @@ func TestRebuildWithAlarmCorrupt(t *testing.T) {
 }
 
 func TestRebuildFromCompressedSnapshotOfOtherMachines(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	source := cluster.New(t, 1)
 	file := snapshotOf(t, source, "saved")
@@ -130,6 +134,7 @@ func TestRebuildFromCompressedSnapshotOfOtherMachines(t *testing.T) {
 
 // Neither rebuild needs --force or a choice, although the newest snapshot is one of the first cluster.
 func TestRebuildAfterRebuild(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	c := joined(t, "--backup-url", t.TempDir())
 	c.Start(t)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -61,6 +62,7 @@ func TestRefreshOfStaging(t *testing.T) {
 }
 
 func TestCopiesSideBySide(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	dir, production := t.TempDir(), cluster.New(t, 1)
 	snapshot := snapshotOf(t, production, "v")

@@ -181,7 +181,7 @@ func (x trial) compare(t *testing.T, etcd string) {
 func TestServers(t *testing.T) {
 	testlong.Skip(t)
 	d := newDice(t)
-	for _, release := range testprog.EtcdVersions {
+	for _, release := range testprog.EtcdVersions() {
 		etcd, wanted := testprog.Etcd(t, release, "etcd"), 7**rounds
 		for i, refused := 0, 0; i-refused < wanted; i++ {
 			if refused > 4*wanted {

@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
@@ -218,6 +219,7 @@ func TestImportRefuses(t *testing.T) {
 
 // TestMoveLiveCluster moves the keys of a running etcd cluster, as docs/migration.md shows.
 func TestMoveLiveCluster(t *testing.T) {
+	testlong.Skip(t)
 	e := startEtcd(t, 1, nil)[0]
 	for i := range 100 {
 		must.Get(e.client.Put(t.Context(), fmt.Sprintf("k%03d", i), "before"))(t)

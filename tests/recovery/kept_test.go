@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -61,6 +62,7 @@ func TestRebuildNamesLongLocks(t *testing.T) {
 
 // Each command that keeps the sessions warns of them, and no command warns of data without any.
 func TestKeptSessionsCauseWarning(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	for _, hasSessions := range []bool{true, false} {
 		all := withLocks(t, 2)
@@ -106,6 +108,7 @@ func TestKeptSessionsCauseWarning(t *testing.T) {
 
 // Two restores of one snapshot have the same cluster id, so the second must not begin with a lower term.
 func TestRepeatedRestoreRaisesTerm(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	snapshot := save(t, withLocks(t, 1).Members[0])
 	for _, flags := range [][]string{nil, {"--keep-revisions"}} {

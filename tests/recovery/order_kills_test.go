@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -67,6 +68,7 @@ func (p *pods) interrupt(m *cluster.Member, order, text string, check func()) {
 }
 
 func TestOrderSurvivesKills(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	if err := faults.CanSlow(); err != nil {
 		t.Skip("needs filters of system calls:", err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -229,6 +230,7 @@ func TestOrderAfterLostQuorum(t *testing.T) {
 
 // Nothing happens until all running members have the same order.
 func TestOrderForSomeOrWithDifferentValues(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	p := newPods(t, "join", "archive")
 	m1, m2, m3 := p.Members[0], p.Members[1], p.Members[2]
@@ -253,6 +255,7 @@ func TestOrderForSomeOrWithDifferentValues(t *testing.T) {
 
 // An order that names a member with older data loses no write, whichever member starts first.
 func TestOrderKeepsNewerWrites(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	prepare := func(t *testing.T) (p *pods, behind, ahead *cluster.Member, order string) {
 		p = newPods(t, "join")
@@ -326,6 +329,7 @@ func TestOrderKeepsNewerWrites(t *testing.T) {
 
 // All disks are lost, and the order names the member with the oldest snapshot.
 func TestOrderKeepsNewerSnapshot(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	p := newPods(t, "join", "snapshots")
 	behind, ahead := p.Members[0], p.Members[1]
@@ -342,6 +346,7 @@ func TestOrderKeepsNewerSnapshot(t *testing.T) {
 
 // All disks are lost, and the cluster is rebuilt on the machine with the oldest snapshot.
 func TestRejoinNamesNewerSnapshot(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	p := newPods(t, "initial-cluster", "snapshots")
 	m1, m2, m3 := p.Members[0], p.Members[1], p.Members[2]
@@ -380,6 +385,7 @@ func TestRejoinNamesNewerSnapshot(t *testing.T) {
 
 // The only machine is replaced by one with the same name and a new address, which has only the old --backup-dir.
 func TestEmptyStartAtNewAddress(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	flags := []string{"--backup-dir", t.TempDir(), "--backup-interval=1s", "--backup-keep=1000"}
 	lost := cluster.NewMember(t, "m1", flags...)
@@ -404,6 +410,7 @@ func TestEmptyStartAtNewAddress(t *testing.T) {
 
 // A forgotten order does not take the cluster back after lost disks, whichever witness is left.
 func TestForgottenOrder(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	// restored returns a cluster that an order has restored from a file, and that has been written to since.
 	restored := func(t *testing.T, features ...string) (p *pods, order string, revision int64) {
@@ -494,6 +501,7 @@ func TestOrdersAfterLostDisks(t *testing.T) {
 }
 
 func TestOrderToUndo(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	p := newPods(t, "join")
 	m := p.Members[2]
@@ -526,6 +534,7 @@ func TestOrderForAnotherCluster(t *testing.T) {
 
 // The order that fills staging with a snapshot of production does nothing to production.
 func TestOrderOfStagingInProduction(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	production, staging := newPods(t, "join"), newPods(t, "join")
 	production.put("saved")
@@ -553,6 +562,7 @@ func TestOrderOfStagingInProduction(t *testing.T) {
 
 // Peers need the secret, also to see that a member waits.
 func TestOrderWithSecret(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	run(t, "secret", "new", secret)

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -85,6 +86,7 @@ func TestRecover(t *testing.T) {
 
 // TestRecoverOtherDirectories names directories that do not fit together.
 func TestRecoverOtherDirectories(t *testing.T) {
+	testlong.Skip(t)
 	a, b := cluster.New(t, 1), cluster.New(t, 1)
 	must.Get(a.Etcd(t).Put(t.Context(), "k", "a"))(t)
 	dirs := []string{a.Members[0].Dir, b.Members[0].Dir}
@@ -98,6 +100,7 @@ func TestRecoverOtherDirectories(t *testing.T) {
 
 // TestRecoverCopy makes a cluster at another address from the files that an earlier recovery has kept.
 func TestRecoverCopy(t *testing.T) {
+	testlong.Skip(t)
 	old, m := cluster.New(t, 1).Members[0], cluster.NewMember(t, "m1")
 	must.Get(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
 	old.Kill()

@@ -33,7 +33,7 @@ type release struct {
 // eachRelease runs a test for each supported release. The tokens are JWTs, since etcd refuses those after
 // each change of users or roles.
 func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
-	for _, version := range testprog.EtcdVersions {
+	for _, version := range testprog.EtcdVersions() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			key := filepath.Join(t.TempDir(), "key")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/tests/cluster"
@@ -135,6 +136,7 @@ func TestUnsupportedData(t *testing.T) {
 
 // The keys are counted in etcd's snapshot and in its WAL.
 func TestKeysOfVersion2(t *testing.T) {
+	testlong.Skip(t)
 	for _, snapshots := range []string{"--snapshot-count=2", "--snapshot-count=1000"} {
 		e := release{version: "3.5"}.member(t, "e1", "--enable-v2", snapshots)
 		e.Restart(t)

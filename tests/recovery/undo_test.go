@@ -12,12 +12,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
 // TestUndoRestore returns to the old directories after a mistaken restore, with the command recover. The
 // restore uses the long clock, and the old data the short one. So a recovery alone would lower the revision.
 func TestUndoRestore(t *testing.T) {
+	testlong.Skip(t)
 	c, ctx := cluster.New(t, 3), t.Context()
 	c.AwaitLevel(t)
 	first, client := c.Members[0], c.Etcd(t)

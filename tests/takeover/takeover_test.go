@@ -26,7 +26,7 @@ import (
 
 func eachVersion(t *testing.T, test func(t *testing.T, version string)) {
 	t.Parallel()
-	for _, version := range testprog.EtcdVersions {
+	for _, version := range testprog.EtcdVersions() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			test(t, version)
@@ -230,7 +230,7 @@ func TestTwoHistories(t *testing.T) {
 
 func TestForceNewCluster(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "3.5", 2, nil)
+	s := newSite(t, "3.6", 2, nil)
 	m := s.Members[0]
 	s.run(s.etcd, s.Members...)
 	s.put(m, "1")

@@ -11,8 +11,13 @@ import (
 	"testing"
 )
 
-// EtcdVersions are the releases of etcd that Etcd finds.
-var EtcdVersions = []string{"3.5", "3.6", "3.7"}
+// EtcdVersions returns the releases of etcd to test with. Short runs leave out 3.5, so that they need not build it.
+func EtcdVersions() []string {
+	if testing.Short() {
+		return []string{"3.6", "3.7"}
+	}
+	return []string{"3.5", "3.6", "3.7"}
+}
 
 // Etcd returns the path of the program "etcd", "etcdctl" or "etcdutl" of one of EtcdVersions.
 func Etcd(t testing.TB, version, program string) string {
