@@ -28,6 +28,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -214,6 +215,7 @@ func TestWatchLeavesHungMemberBehindBalancer(t *testing.T) {
 
 // The writes are plain calls at first, and part of batches after some more.
 func TestCallsLeaveHungMemberBehindBalancer(t *testing.T) {
+	testlong.Skip(t)
 	for _, before := range []int64{1, 40} {
 		t.Run(fmt.Sprint(before, " writes before"), func(t *testing.T) {
 			behindBalancers(t, func(b *balancer, c *client.Client) {
@@ -434,6 +436,7 @@ func (b *balancer) rotatingClient(endpoints int, opts ...client.Option) *client.
 }
 
 func TestLeaseOutlivesSlowMembersBehindBalancer(t *testing.T) {
+	testlong.Skip(t)
 	for delay, endpoints := range map[time.Duration]int{5 * time.Second: 2, 6 * time.Second: 1, 14 * time.Second: 1} {
 		t.Run(delay.String(), func(t *testing.T) {
 			withBalancer(t, func(b *balancer) {
@@ -480,6 +483,7 @@ func TestSemaphoreLeavesHungMemberBehindBalancer(t *testing.T) {
 
 // A waiter lists a long queue rarely or never, and still notices its turn at the next look.
 func TestWaiterInLongQueueBehindBalancer(t *testing.T) {
+	testlong.Skip(t)
 	for name, test := range map[string]struct {
 		request *lockpb.LockRequest
 		lists   int

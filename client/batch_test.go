@@ -70,6 +70,7 @@ func withSlowLink(t *testing.T, test func(l *lossy, c *client.Client, dials *ato
 
 // Plain calls share the link in frames. So a put waits for a small part of each response, and not for canceled ones.
 func TestPutPassesLargeResponses(t *testing.T) {
+	testlong.Skip(t)
 	for name, read := range map[string]func(ctx context.Context, c *client.Client){
 		"get": func(ctx context.Context, c *client.Client) { _, _ = c.Get(ctx, "large") },
 		"transaction": func(ctx context.Context, c *client.Client) {

@@ -132,6 +132,7 @@ func (l *lossy) version(key string) int64 {
 
 // Writers count with puts while connections break. Each put succeeds, runs once, and returns the pair that it has replaced.
 func TestWritesRunOnce(t *testing.T) {
+	testlong.Skip(t)
 	replaceMetadata := func(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		return next(metadata.NewOutgoingContext(ctx, nil), method, req, resp, cc, opts...)
 	}

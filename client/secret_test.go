@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // secretFront is the TLS of a secret in front of a node. Each user has its name as its generation,
@@ -192,6 +193,7 @@ func TestRenewalKeepsLocksAndWaiters(t *testing.T) {
 }
 
 func TestOutageNamesExpiredCredentials(t *testing.T) {
+	testlong.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newSecretFront(t)
 		f.issue(f.set, "1", time.Minute)

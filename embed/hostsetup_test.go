@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // putInSetup makes the functions of Handlers and Services write without a deadline, and returns their results.
@@ -40,6 +41,7 @@ func TestSetupUsesTheStore(t *testing.T) {
 }
 
 func TestSetupWithoutQuorumEndsWithTheContext(t *testing.T) {
+	testlong.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		cfg := memberConfig(t, NewNetwork(), t.TempDir(), 0)
 		results := putInSetup(t, cfg)

@@ -144,6 +144,7 @@ func TestClosingIdleConnectionFailsNoCall(t *testing.T) {
 
 // A call for a lock that crosses the GOAWAY is served, unless its session would belong to the connection.
 func TestClosingIdleConnectionServesLocks(t *testing.T) {
+	testlong.Skip(t)
 	n, address := startWithShares(t, "http")
 	lease := must.Get(n.Client().Grant(testContext(t), 600))(t).ID
 	hold := func(ctx context.Context, cc *grpc.ClientConn, name []byte, lease int64) error {

@@ -12,11 +12,13 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testprog"
 )
 
 // The test runs itself under strace, which also sees the calls of bbolt.
 func TestTestConfigMakesNoFsync(t *testing.T) {
+	testlong.Skip(t)
 	const variable = "COORDD_TEST_TRACED"
 	if mode := os.Getenv(variable); mode != "" {
 		cfg := embed.NewTestConfig(filepath.Join(t.TempDir(), "data"))

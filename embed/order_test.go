@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 const someOrder = "on=m2/seen=57/at=2026-12-26T14:05:00Z/cluster=5f3a9c0e12345678"
@@ -78,6 +79,7 @@ func TestOrderBesideConfigurationFile(t *testing.T) {
 
 // A program restores its only member, which has no listeners.
 func TestOrderInProgram(t *testing.T) {
+	testlong.Skip(t)
 	cfg := NewConfig()
 	cfg.Dir, cfg.WALDir, cfg.Logger = t.TempDir(), t.TempDir(), zap.NewNop()
 	// put writes a key, and returns its version and the id of the cluster.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestPeerListenersAreClosedAfterEarlyErrors(t *testing.T) {
@@ -33,6 +34,7 @@ func TestPeerListenersAreClosedAfterEarlyErrors(t *testing.T) {
 
 // The members have ports that the system chooses, and a certificate without the hosts in their URLs.
 func TestPeerURLsAndServerName(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	ca := testcert.New(t)
 	bundle := filepath.Join(t.TempDir(), "ca.pem")

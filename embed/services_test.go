@@ -30,6 +30,7 @@ import (
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -213,6 +214,7 @@ func TestServicesOfTheSameName(t *testing.T) {
 }
 
 func TestServicesWaitForTheMember(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	cfg := memberConfig(t, NewNetwork(), t.TempDir(), 0)
 	cfg.Logger = zap.NewNop()

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // leader is a running Expirer whose batches stay under way until the test ends them.
@@ -99,6 +101,7 @@ func TestSessionPassesKeysThatAreUnderWay(t *testing.T) {
 }
 
 func TestPartiesTakeTurns(t *testing.T) {
+	testlong.Skip(t)
 	for name, c := range map[string]struct {
 		crowd, other Details
 		renew        bool

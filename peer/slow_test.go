@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -37,6 +38,7 @@ func (r slowDNS) LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, e
 
 // The caller looks up the name in the URL, and then the member looks up the name in the caller's certificate.
 func TestQuestionOutlastsSlowDNSAtBothEnds(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	ca := testcert.New(t)
 	files := func(host string) transport.TLSOptions {

@@ -7,12 +7,14 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testmount"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // The disk becomes full at different steps: while the data are copied, changed, or given a WAL.
 func TestHeldSegmentsMakeRoomOnFullDisk(t *testing.T) {
+	testlong.Skip(t)
 	if !testmount.Inside(t) {
 		return
 	}

@@ -8,11 +8,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/member"
 )
 
 // A change of the members that is not known to be committed needs a majority of the voters before it, too.
 func TestUnfinishedChange(t *testing.T) {
+	testlong.Skip(t)
 	m1, m2, m3 := founding(t, "m1").Self, founding(t, "m2").Self, founding(t, "m3").Self
 	const m4 = 77
 	ln, err := net.Listen("tcp", "127.0.0.1:0") // a member that runs and needs TLS

@@ -17,6 +17,7 @@ import (
 
 // A member rejoins after each kind of damage, and keeps its old files.
 func TestAutoRejoinAfterDamage(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	zero := func(b []byte) []byte { clear(b[:min(512, len(b))]); return b }
 	for name, harm := range map[string]func(c *cluster){

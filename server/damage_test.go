@@ -77,6 +77,7 @@ func ifAmount(key, amount string) *rpcpb.TxnRequest {
 
 // Whatever meets the damage, the member refuses its clients at once, and one sound copy repairs it.
 func TestOneSoundCopyRepairs(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	for name, meet := range map[string]func(*testing.T, *Node) error{
 		"read": func(t *testing.T, n *Node) error { return readAccount(t, n, "a") },

@@ -108,6 +108,7 @@ func TestWipedMemberWithOldConfiguration(t *testing.T) {
 // A new cluster starts with a majority of its members. A late member takes part when a leader
 // confirms that it is new. Without a leader, it waits.
 func TestLateFounder(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

@@ -87,6 +87,7 @@ func (c *cluster) hasten() {
 // A member receives a snapshot after the first one was cut short by the end of the receiver, by a change of
 // leader, or by the end of the leader. Meanwhile, clients and operators see that it is behind.
 func TestSnapshotCutShort(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	for name, cut := range map[string]func(c *cluster, away int){
 		"receiver restarts": func(c *cluster, away int) {

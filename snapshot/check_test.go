@@ -108,6 +108,7 @@ func TestCheckAgainstComparison(t *testing.T) {
 // A restore copies a file of many pieces while it checks them. Damage in any of them leaves no member, unless it
 // is accepted.
 func TestRestoreInPieces(t *testing.T) {
+	testlong.Skip(t)
 	good := history(t, 400, 10_000, false)
 	if len(good) < 3<<20 {
 		t.Fatalf("the file has only %d bytes", len(good))

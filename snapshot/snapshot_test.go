@@ -127,6 +127,7 @@ func TestDeviceIsNoSnapshot(t *testing.T) {
 
 // A flipped bit at any place of a snapshot is found, and such a snapshot is not restored.
 func TestDamage(t *testing.T) {
+	testlong.Skip(t)
 	path := save(t, 300)
 	good, err := os.ReadFile(path)
 	if err != nil {

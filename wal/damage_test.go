@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testrace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -53,6 +54,7 @@ func buildRecords(t testing.TB, fs vfs.FS, sync bool, sizes ...int) (starts []in
 // TestCutAtEveryByte wipes the end of the last append, which was never made
 // durable, from each of its bytes on: what a write interrupted there leaves.
 func TestCutAtEveryByte(t *testing.T) {
+	testlong.Skip(t)
 	testrace.SkipSequential(t)
 	fs := newFS(t)
 	starts := buildRecords(t, fs, false, 100, 900, 30, 1500)
@@ -141,6 +143,7 @@ func TestTruncatedHeaderOfLastSegment(t *testing.T) {
 // TestEveryBitFlip flips each bit of what was acknowledged, and some of the rest,
 // in a log of two segments: everything acknowledged is there or the log is refused.
 func TestEveryBitFlip(t *testing.T) {
+	testlong.Skip(t)
 	testrace.SkipSequential(t)
 	fs := newFS(t)
 	l := create(t, fs, Options{SegmentBytes: minSegmentBytes})

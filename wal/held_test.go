@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -149,6 +150,7 @@ func (h *holder) check() error {
 }
 
 func TestHeldAgainstModel(t *testing.T) {
+	testlong.Skip(t)
 	first, reopenedHeld := testseed.Or(t, 0)>>1, 0
 	for round := range testseed.Until(t, 12, "a start that finds held segments", func() bool { return reopenedHeld > 0 }) {
 		seed := first + uint64(round)

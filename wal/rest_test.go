@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/disk/walrest"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testrace"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -113,6 +114,7 @@ func (h *history) check(rec *Recovered, at Position) error {
 
 // TestRestIsRightOrRefused damages each part of each record in turn, and asks for each position.
 func TestRestIsRightOrRefused(t *testing.T) {
+	testlong.Skip(t)
 	testrace.SkipSequential(t)
 	for seed := range uint64(4) {
 		rng := rand.New(rand.NewPCG(seed, 0))

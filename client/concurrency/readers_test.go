@@ -26,6 +26,7 @@ import (
 
 // A reader waits for one exclusive key among hundreds of readers, whatever its value and whatever else is there.
 func TestReaderFindsOneKeyAmongReaders(t *testing.T) {
+	testlong.Skip(t)
 	for _, value := range []string{"", "candidate", lockpb.ModeShared + " unknown"} {
 		for _, others := range []string{"none", "delays", "nested"} {
 			synctest.Test(t, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -133,6 +134,7 @@ func (s *switching) NewStream(ctx context.Context, d *grpc.StreamDesc, method st
 }
 
 func TestSourceRebuiltDuringRun(t *testing.T) {
+	testlong.Skip(t)
 	for _, behind := range []bool{false, true} {
 		t.Run(fmt.Sprint("behind ", behind), func(t *testing.T) {
 			t.Parallel()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -208,6 +209,7 @@ func randomTree(r *rand.Rand) newer {
 // An update by the older version has the same effect as the same function on a plain value of the newer one. It is
 // refused exactly if it changes an element of a slice that the older version cannot hold.
 func TestUpdateAgainstANewerType(t *testing.T) {
+	testlong.Skip(t)
 	ctx, c := start(t)
 	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
 	for range 60 {

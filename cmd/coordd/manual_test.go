@@ -18,6 +18,7 @@ import (
 
 // The program prints all that the sources of messages, alerts, charts and packages cite, far from the repository.
 func TestManualHasAllThatIsCited(t *testing.T) {
+	testlong.Skip(t)
 	var (
 		source  = regexp.MustCompile(`\.(go|proto|js|java|py|json|ya?ml|tpl|txt|env|service|conf|sh|html)$`)
 		skipped = regexp.MustCompile(`^(\.git|tests|testdata|node_modules)$`)

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/base/memnet"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -21,6 +22,7 @@ import (
 // A session with the default TTL outlasts a restart at any moment between two renewals, even if another client delays
 // the stop, and the start takes 2 s.
 func TestSessionOutlastsRestartOfProxy(t *testing.T) {
+	testlong.Skip(t)
 	synctest.Test(t, func(t *testing.T) {
 		const address = "proxy:1"
 		var network memnet.Network

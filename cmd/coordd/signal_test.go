@@ -25,6 +25,7 @@ import (
 // However the process that holds a lock ends, its command does not go on, nor does what that has
 // started.
 func TestLockSignals(t *testing.T) {
+	testlong.Skip(t)
 	heard := make(chan os.Signal, 1) // under nohup the programs begun here would ignore the signal, as we do; now they do not
 	signal.Notify(heard, syscall.SIGHUP)
 	defer signal.Stop(heard)

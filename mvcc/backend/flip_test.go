@@ -138,6 +138,7 @@ func (f *faultyFile) stream(t *testing.T, at int, moments ...int) (count int, er
 
 // Whenever and wherever a bit flips, and also if it flips back, an image that is written whole is the intact one.
 func TestFlipsWhileImageIsWritten(t *testing.T) {
+	testlong.Skip(t)
 	for name, c := range map[string]struct {
 		size, large int
 		stride      int    // between two moments that are tried

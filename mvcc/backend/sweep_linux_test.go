@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -135,6 +136,7 @@ func TestFetchedRowsTakeFewFaults(t *testing.T) {
 
 // Saving the index does not read the leaves again that a start or a defragmentation has just handled.
 func TestSaveReadsFewLeaves(t *testing.T) {
+	testlong.Skip(t)
 	if os.Getpagesize() != block {
 		t.Skip("the sizes are made for pages of 4 KiB")
 	}

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
@@ -138,6 +139,7 @@ func refuse(damage error) error { return damage }
 
 // An image that is written whole has the contents that were committed, unless the judge accepts the damage.
 func TestVerifyOnWrite(t *testing.T) {
+	testlong.Skip(t)
 	rng := newRand(t)
 	b, _ := scattered(t, rng, 2<<20, mixed(rng))
 	var good bytes.Buffer

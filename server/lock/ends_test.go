@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/internal/base/hangup"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/mvcc/query"
 )
 
@@ -56,6 +57,7 @@ var endsByMember = map[string]func(m *member, s *endable){
 // If the member ends a stream, the holder keeps its lock and a waiter its place. Both can follow their keys at another
 // member. Without renewals, the keys end with their leases.
 func TestMemberEndsHold(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	const ttl = 10
 	for name, end := range endsByMember {

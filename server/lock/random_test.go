@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/watch"
@@ -36,6 +37,9 @@ func TestRandomCalls(t *testing.T) {
 	first := testseed.Or(t, *firstSeed)
 	for i := range *seedCount {
 		t.Run(fmt.Sprint(first+i), func(t *testing.T) {
+			if i > 0 {
+				testlong.Skip(t)
+			}
 			synctest.Test(t, func(t *testing.T) { newRun(t, first+i).play() })
 		})
 	}

@@ -44,6 +44,7 @@ func TestDoctorLateDisk(t *testing.T) {
 
 // A member without a quorum sees a restore at another address. That may have been a drill, so the member only warns.
 func TestDoctorLaterClusterElsewhere(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))

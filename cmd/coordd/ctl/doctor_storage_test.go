@@ -47,6 +47,7 @@ func TestDoctorSpace(t *testing.T) {
 
 // Both kinds of advice work against a history that grows, and against data near the quota.
 func TestDoctorHistory(t *testing.T) {
+	testlong.Skip(t)
 	for _, compact := range []bool{false, true} {
 		t.Run(fmt.Sprint("compact ", compact), func(t *testing.T) {
 			inLab(t, func(l *lab) {

@@ -79,6 +79,7 @@ func TestLockOncePer(t *testing.T) {
 }
 
 func TestLockLingers(t *testing.T) {
+	testlong.Skip(t)
 	tl := newTool(t)
 	done := filepath.Join(tl.dir, "done")
 	tl.wantLock("m|sh|-c|(sleep 0.2; touch "+done+") >/dev/null 2>&1 &", 0, "")

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 var paths = []path{
@@ -187,6 +189,9 @@ var features = []feature{
 func TestMatrix(t *testing.T) {
 	for _, p := range paths {
 		t.Run(p.name, func(t *testing.T) {
+			if p.name != "direct" {
+				testlong.Skip(t)
+			}
 			t.Parallel()
 			runPath(t, p)
 		})

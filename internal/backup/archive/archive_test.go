@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -307,6 +308,7 @@ func TestRetention(t *testing.T) {
 }
 
 func TestWrongObjectsAreNamed(t *testing.T) {
+	testlong.Skip(t)
 	s := newSide(t)
 	foreign := s
 	foreign.origin = 8

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestFolderWithMoreNamesThanAListingHolds(t *testing.T) {
@@ -118,6 +119,7 @@ func TestUploadsDuringAListingLeaveNoGap(t *testing.T) {
 }
 
 func TestMergeDuringAListingKeepsTheEnd(t *testing.T) {
+	testlong.Skip(t)
 	f := newBusyFolder(t, 4*listBatch)
 	for round := range 100 {
 		last := len(f.names) - 1

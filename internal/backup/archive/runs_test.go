@@ -202,6 +202,7 @@ func (r *randomArchive) expired(snapshots []Snapshot, keep Snapshot, cutoff time
 }
 
 func TestRunsExpireLikeTheModel(t *testing.T) {
+	testlong.Skip(t)
 	deleted := 0
 	eachRandomArchive(t, func(r *randomArchive) {
 		snapshots := must.Get(r.a.Snapshots(t.Context(), r.origin))(t)
@@ -273,6 +274,7 @@ func TestRunsAreDiscardedLikeTheModel(t *testing.T) {
 }
 
 func TestMergingRunsLosesNoEntry(t *testing.T) {
+	testlong.Skip(t)
 	eachRandomArchive(t, func(r *randomArchive) {
 		c := r.open(r.sizes)
 		entries := func() map[Position]bool {

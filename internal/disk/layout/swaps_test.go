@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testlayout"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"
@@ -97,6 +98,7 @@ func (m member) recover(t *testing.T) {
 
 // Package boot has this test for the automatic rejoin.
 func TestEachFileMeetsItsFate(t *testing.T) {
+	testlong.Skip(t)
 	for name, c := range map[string]struct {
 		swap layout.Swap
 		run  func(member, *testing.T)
@@ -124,6 +126,7 @@ func TestRebuiltMemberLeavesOnlyListedFiles(t *testing.T) {
 }
 
 func TestRestoredMemberLeavesOnlyListedFiles(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	old := newMember(t, "")
 	old.run(t)

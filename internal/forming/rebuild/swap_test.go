@@ -25,6 +25,7 @@ import (
 	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlayout"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -149,6 +150,7 @@ func stateOf(t *testing.T, d datadir.Dir) string {
 }
 
 func TestInterruptions(t *testing.T) {
+	testlong.Skip(t)
 	for _, name := range []string{"rebuild", "rejoin", "rebuild with WAL", "rejoin with WAL"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

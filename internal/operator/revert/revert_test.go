@@ -25,6 +25,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/operator/history"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
@@ -307,6 +308,7 @@ func TestLowLimits(t *testing.T) {
 
 // A plan that exceeds the memory leaves no file, and is independent of a compaction after the preview.
 func TestLargeValues(t *testing.T) {
+	testlong.Skip(t)
 	c := start(t, nil)
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)

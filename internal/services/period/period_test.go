@@ -9,6 +9,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -45,6 +46,7 @@ func (j *job) call(now time.Time) {
 
 // Each firing of cron causes one run, at any time of day, in any zone, and after a run by hand at any time.
 func TestCron(t *testing.T) {
+	testlong.Skip(t)
 	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
 	for _, place := range []string{"UTC", "Europe/London", "America/St_Johns", "Asia/Kathmandu", "Australia/Lord_Howe", "Antarctica/Troll"} {
 		zone, err := time.LoadLocation(place)

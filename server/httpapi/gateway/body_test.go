@@ -12,10 +12,13 @@ import (
 
 	"github.com/coder/websocket"
 	"google.golang.org/grpc"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // A client that never completes its requests cannot fill the memory.
 func TestUnfinishedBodies(t *testing.T) {
+	testlong.Skip(t)
 	const size = 32 << 20
 	g, err := New(Config{MaxRequestBytes: size})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testprog"
 )
 
@@ -68,6 +69,7 @@ func TestGuide(t *testing.T) {
 
 // TestPythonExample runs examples/python twice.
 func TestPythonExample(t *testing.T) {
+	testlong.Skip(t)
 	testprog.Debian(t, "python3", "python3")
 	url := start(t, nil)
 	for _, want := range []string{"visits: 1 in the event: 1\n", "visits: 2 in the event: 2\n"} {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // The values of these tests are together far larger than the buffers of a socket.
@@ -79,6 +80,7 @@ func readLarge(t *testing.T, conn net.Conn) {
 
 // A response counts in the budget while its client does not read, and until the client has left.
 func TestUnreadResponsesCountInBudget(t *testing.T) {
+	testlong.Skip(t)
 	url := startLarge(t, nil)
 	counts := func(t *testing.T, read func(), conn io.Closer) {
 		awaitMetric(t, url, "coordd_responses_bytes", func(n float64) bool { return n >= largeSize })
@@ -127,6 +129,7 @@ func TestUnreadResponsesCountInBudget(t *testing.T) {
 
 // Watchers that catch up wait for memory if others do not read, and get their events when those have left.
 func TestWatchersWaitForMemory(t *testing.T) {
+	testlong.Skip(t)
 	url := startLarge(t, func(c *embed.Config) { c.MaxAllResponseBytes = 16 << 20 })
 	var stalled []net.Conn
 	for range 10 {
@@ -142,6 +145,7 @@ func TestWatchersWaitForMemory(t *testing.T) {
 
 // Each object of a stream is one chunk, because some clients parse each chunk alone.
 func TestObjectIsOneChunk(t *testing.T) {
+	testlong.Skip(t)
 	r := bufio.NewReader(sendOnly(t, startLarge(t, nil), "POST /v3/watch", largeWatch))
 	for must.Get(r.ReadString('\n'))(t) != "\r\n" { // skip the headers
 	}

@@ -5,9 +5,12 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestTTL(t *testing.T) {
+	testlong.Skip(t)
 	base := start(t, nil)
 	url := base + "/v1/kv/"
 	for query, want := range map[string]string{"0": "must be positive", "-1": "must be positive", "5&lease=7": "cannot be combined", "soon": "parameter ttl", "": "parameter ttl"} {

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // One of the first results must be the wanted text, or a part of it. If it is not, put the term into the page.
 func TestSearchFindsTheTermsOfTheTrade(t *testing.T) {
+	testlong.Skip(t)
 	const firstResults = 3
 	for _, c := range []struct{ typed, want string }{
 		{"quick start", "quickstart"},

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // tarNamed returns a tar file in which each file contains its name. A name that ends with @ is a symbolic link.
@@ -116,6 +117,7 @@ func TestFileThatTarWasGivenTwice(t *testing.T) {
 }
 
 func TestRefusedDirectories(t *testing.T) {
+	testlong.Skip(t)
 	whole := gz(tarNamed("member/snap/db", "member/wal/1.wal"))
 	var many []string
 	for i := range maxFiles + 1 {

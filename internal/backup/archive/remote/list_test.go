@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -84,6 +85,7 @@ func names(t *testing.T, a *archive.Archive, folder, after string) (all []string
 }
 
 func TestListingPassesDeleteMarkers(t *testing.T) {
+	testlong.Skip(t)
 	seed := testseed.Or(t, 0)
 	for round := range uint64(5) {
 		scenario(t, "random runs", func(t *testing.T, s *server) {

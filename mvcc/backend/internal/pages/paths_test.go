@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // deepRows returns a file whose rows have several levels of branches, and their keys.
@@ -36,6 +37,7 @@ func checkPaths(data []byte, keys ...[]byte) (p *Paths, err error) {
 }
 
 func TestPathsCheckWhatRemovalsFree(t *testing.T) {
+	testlong.Skip(t)
 	rng := newRand(t)
 	for range 10 {
 		db, keys := deepRows(t)

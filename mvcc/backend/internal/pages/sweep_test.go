@@ -120,6 +120,7 @@ func (r *recorded) ReadAt(p []byte, at int64) (int, error) {
 // A sweep reads forwards and in large pieces, with memory that does not depend on the file. One leaf is
 // larger than a piece may be.
 func TestSweepReadsPieces(t *testing.T) {
+	testlong.Skip(t)
 	rng := newRand(t)
 	b, _ := scattered(t, rng, 12<<20, mixed(rng))
 	change(t, b, RowBucket, func(b *bbolt.Bucket) { must.OK(t, b.Put(rowKey(1<<30), make([]byte, maxPiece+1))) })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func text(symptoms ...*coorddpb.Symptom) string {
@@ -50,6 +51,7 @@ func heal(r *rig) {
 }
 
 func TestSickLeaderIsReplacedOnce(t *testing.T) {
+	testlong.Skip(t)
 	for name, c := range map[string]struct {
 		fault          func(*rig)
 		within         time.Duration
@@ -88,6 +90,7 @@ func TestSickLeaderIsReplacedOnce(t *testing.T) {
 }
 
 func TestLeaderStays(t *testing.T) {
+	testlong.Skip(t)
 	others := func(change func(*machine)) func(*rig) {
 		return func(r *rig) { change(r.machines[2]); change(r.machines[3]) }
 	}
@@ -231,6 +234,7 @@ func TestSlownessThatFollowsTheLeader(t *testing.T) {
 
 // After two moves, nothing could replace the preferred voter, so it must not lead.
 func TestPreferredVoterThatIsSlowAgainAndAgain(t *testing.T) {
+	testlong.Skip(t)
 	inRig(t, 3, priorities(2, 1), func(r *rig) {
 		for range 7 {
 			r.with(func() { slowDisks(1)(r) })

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func refuseWhenSlow(r *rig) {
@@ -25,6 +27,7 @@ func (r *rig) wantRefusal(id uint64, reason string) {
 }
 
 func TestWhoRefuses(t *testing.T) {
+	testlong.Skip(t)
 	for name, c := range map[string]struct {
 		setUp, fault func(*rig)
 		id           uint64

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/internal/test/testwrites"
 	"github.com/coordd/coordd/member"
@@ -106,6 +107,7 @@ func (x till) tables() (size int) {
 }
 
 func TestNoRequestStoresMoreThanItsCharge(t *testing.T) {
+	testlong.Skip(t)
 	x, rng := newTill(t), rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
 	for i := range uint64(2000) {
 		ids := []outcome.ID{{}, {Key: fmt.Sprint(i)}, {Write: &coorddpb.WriteID{Client: i, Sequence: 1, Origin: 1}}}

@@ -128,6 +128,7 @@ func openWithFree(t *testing.T, free func() int64) *apply.Machine {
 
 // A member with much data catches up first, unless its disk gets full.
 func TestCompactionDuringCatchUp(t *testing.T) {
+	testlong.Skip(t)
 	var free atomic.Int64
 	free.Store(1 << 40)
 	m := openWithFree(t, free.Load)
@@ -181,6 +182,7 @@ func TestSmallCompactionAsksForNoFreeSpace(t *testing.T) {
 // A member that stays behind removes the rows of all waiting compactions once its data have doubled. They do not
 // double again for each.
 func TestCompactionsOfAMemberThatStaysBehind(t *testing.T) {
+	testlong.Skip(t)
 	const rows = manyHeld>>20 + 10
 	m, value := openWithFree(t, func() int64 { return 1 << 40 }), make([]byte, 1<<20)
 	l := NewLoop(NewState(m, 1), Options{
