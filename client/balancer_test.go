@@ -241,6 +241,7 @@ func TestCallsLeaveHungMemberBehindBalancer(t *testing.T) {
 }
 
 func TestLockLeavesHungMemberBehindBalancer(t *testing.T) {
+	testlong.Skip(t)
 	for name, arrives := range map[string]bool{"in the queue": true, "before the request": false} {
 		t.Run(name, func(t *testing.T) {
 			behindBalancers(t, func(b *balancer, c *client.Client) {
@@ -372,6 +373,7 @@ func TestOnlyMemberKeepsItsWorkIfSlow(t *testing.T) {
 
 // All members answer probes at once, and all else late. Nothing takes longer than its first request.
 func TestSlowMembersKeepTheirWorkBehindBalancer(t *testing.T) {
+	testlong.Skip(t)
 	type prepare func(b *balancer, c *client.Client) (work func(ctx context.Context) error)
 	write := func(before int) prepare {
 		return func(b *balancer, c *client.Client) func(context.Context) error {
@@ -465,6 +467,7 @@ func TestSlowTryLockIsSentOnce(t *testing.T) {
 }
 
 func TestSemaphoreLeavesHungMemberBehindBalancer(t *testing.T) {
+	testlong.Skip(t)
 	behindBalancers(t, func(b *balancer, c *client.Client) {
 		release := b.occupy()
 		s := must.Get(concurrency.NewSession(b.t.Context(), c))(b.t)

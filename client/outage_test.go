@@ -126,6 +126,7 @@ func TestScanNamesReason(t *testing.T) {
 
 // While no endpoint serves a call, a watch or a keeper without a deadline, the client logs the reason once in a while.
 func TestOutageIsLogged(t *testing.T) {
+	testlong.Skip(t)
 	for name, do := range map[string]func(context.Context, *client.Client){
 		"call":   func(ctx context.Context, c *client.Client) { _, _ = c.Get(ctx, "k") },
 		"watch":  func(ctx context.Context, c *client.Client) { _, _ = c.Watch(ctx, "k").Next(ctx) },

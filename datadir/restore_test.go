@@ -282,6 +282,7 @@ func TestForeignDirectory(t *testing.T) {
 
 // An error at any step of Replace leaves the old member, and Replace can be called again.
 func TestReplaceCutShort(t *testing.T) {
+	testlong.Skip(t)
 	from := source(t)
 	d := datadir.Dir{Root: t.TempDir()}
 	if err := d.Restore(founder(t, "a", from), datadir.Options{}); err != nil {

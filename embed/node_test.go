@@ -29,6 +29,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestMain(m *testing.M) {
@@ -192,6 +193,7 @@ func TestThreeNodesInOneProcess(t *testing.T) {
 }
 
 func TestRestart(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	network, dir := NewNetwork(), t.TempDir()
 	for i := range 3 {
@@ -338,6 +340,7 @@ func get(t *testing.T, url string) (int, string) {
 }
 
 func TestListeners(t *testing.T) {
+	testlong.Skip(t)
 	for _, gates := range []string{"", "DirectSockets=false"} {
 		t.Run(gates, func(t *testing.T) { testListeners(t, gates) })
 	}

@@ -143,6 +143,7 @@ func TestChangeOfSecretFailsNoCall(t *testing.T) {
 
 // A secret adds TLS to listeners of the program, although their URLs have http.
 func TestSecretInMemory(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	network, content := NewNetwork(), secret.New()
 	var cfgs []*Config
@@ -244,6 +245,7 @@ func TestMisplacedSecret(t *testing.T) {
 
 // A member that later loses its disk is replaced by its stored URL.
 func TestSecretStoresHTTPS(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	address, cfg := testport.Address(t), NewTestConfig(t.TempDir())
 	for _, scheme := range []string{"http://", "https://"} {

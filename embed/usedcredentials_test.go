@@ -92,6 +92,7 @@ func TestReportOfCredentialsIsBounded(t *testing.T) {
 }
 
 func TestUnusableRecordStopsNothing(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	secrets := secret.New()
 	cfg := secretMembers(t, 1, secrets)[0]

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -55,6 +56,7 @@ func names(t *testing.T, dir string) (list []string) {
 // If a recovery is killed at any step, the old member can start, or its start is refused with the next step.
 // In each case another recovery succeeds. Nothing remains of the first one.
 func TestKilledAtAnyStep(t *testing.T) {
+	testlong.Skip(t)
 	d := stopped(t, founding(t, "m1").Self, 1, put(t, 2, "precious"))
 	states := t.TempDir()
 	n := 0

@@ -137,6 +137,7 @@ func TestAutoRejoinWithSettings(t *testing.T) {
 
 // A member without any stored address finds its cluster by its callers.
 func TestAutoRejoinByCallers(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

@@ -122,6 +122,7 @@ func TestOneSoundCopyRepairs(t *testing.T) {
 
 // The second damaged member gets no alarm, since no healthy majority would remain. It is repaired all the same.
 func TestTwoDamagedMembers(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	for _, how := range []string{"running", "stopped", "stopped without an index"} {
 		t.Run(how, func(t *testing.T) {
@@ -218,6 +219,7 @@ func TestLeaderElectedDuringRepair(t *testing.T) {
 
 // A member goes on voting if its data file cannot take a commit, and is repaired without a restart.
 func TestFileThatTakesNoCommit(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	for name, harm := range map[string]func(path string) error{
 		"empty":       func(path string) error { return os.Truncate(path, 0) },

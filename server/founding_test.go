@@ -88,6 +88,7 @@ func TestWipedMemberTakesNoPart(t *testing.T) {
 
 // If all others in its configuration were replaced, such a member learns from those that call it what has happened.
 func TestWipedMemberWithOldConfiguration(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2).run()
@@ -357,6 +358,7 @@ func TestStrangersDoNotStopCluster(t *testing.T) {
 
 // A member ignores its own answer if the URLs of its peers lead to itself.
 func TestFounderThatFindsItself(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

@@ -158,6 +158,7 @@ func TestUnreachableMemberCostsNoQuorum(t *testing.T) {
 
 // A learner stays a learner until it is promoted, by a request to any member.
 func TestLearner(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()

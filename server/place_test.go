@@ -372,6 +372,7 @@ func TestOldMembersAreQuarantinedForSuccessor(t *testing.T) {
 
 // An operator restores one member after another. The first yields to the old cluster only as long as that has a quorum.
 func TestRestoreMemberByMember(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()
@@ -481,6 +482,7 @@ func TestChangedAddresses(t *testing.T) {
 
 // Two operators recover the same cluster on two of its machines.
 func TestSecondSuccessorIsQuarantined(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "old")

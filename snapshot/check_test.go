@@ -146,6 +146,7 @@ func hashOf(t *testing.T, path string) uint32 {
 
 // A check reads a file once. A restore reads the snapshot once, and then its copy.
 func TestPasses(t *testing.T) {
+	testlong.Skip(t)
 	data := history(t, 1200, 10_000, false)
 	path := withSum(t, data)
 	passes := func(work func() error) float64 {

@@ -172,6 +172,7 @@ func TestDamage(t *testing.T) {
 // A snapshot that cannot be restored is named, with advice for snapshots. It leaves nothing, so that another one can be
 // restored to the same place.
 func TestFailedRestoreLeavesNothing(t *testing.T) {
+	testlong.Skip(t)
 	path := save(t, 300)
 	good, err := os.ReadFile(path)
 	if err != nil {
@@ -216,6 +217,7 @@ func TestFailedRestoreLeavesNothing(t *testing.T) {
 
 // An interrupted restore leaves nothing, also with Force, which must not take the interruption for damage.
 func TestInterruptedRestore(t *testing.T) {
+	testlong.Skip(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	ctx, cancel := context.WithCancel(t.Context())
 	r := restoring(save(t, 30_000), dir)

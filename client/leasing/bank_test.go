@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 const (
@@ -46,6 +47,7 @@ func (w *world) transfer(kv *leasing.KV, from, to, amount int) bool {
 // KVs move money between accounts, with lost responses and late requests. The total is always the
 // same.
 func TestBank(t *testing.T) {
+	testlong.Skip(t)
 	seed := seed(t)
 	run(t, func(w *world) {
 		for i := range accounts {

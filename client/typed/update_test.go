@@ -62,6 +62,7 @@ func checkUpdate[T any](t *testing.T, stored, want string, change func(*T)) {
 }
 
 func TestUpdateChangesOnlyWhatItsFunctionChanges(t *testing.T) {
+	testlong.Skip(t)
 	const large = "9007199254740993"
 	step := func(m *mixed) { m.Step++ }
 	first := func(m *mixed) { m.Any.([]any)[0] = 1 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testmount"
 	"github.com/coordd/coordd/internal/test/testport"
 )
@@ -58,6 +59,7 @@ func plannedDir(t *testing.T, pid string) (dir, stderr string) {
 }
 
 func TestFromPID(t *testing.T) {
+	testlong.Skip(t)
 	dir := must.Get(filepath.EvalSymlinks(t.TempDir()))(t)
 	pid := startMemberIn(t, dir, nil)
 	before := must.Get(os.Getwd())(t)
@@ -138,6 +140,7 @@ func TestFromPIDComparesMounts(t *testing.T) {
 }
 
 func TestMemberKnowsItsContainer(t *testing.T) {
+	testlong.Skip(t)
 	if !testmount.Inside(t) {
 		return
 	}

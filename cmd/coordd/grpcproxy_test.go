@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -68,6 +69,7 @@ func TestGRPCProxyFlags(t *testing.T) {
 
 // The proxy lists itself as the only member, and has the metrics of a member that requires a certificate.
 func TestGRPCProxyStandsForMember(t *testing.T) {
+	testlong.Skip(t)
 	ca := testcert.New(t)
 	pair := ca.Issue(t.TempDir(), "", "127.0.0.1")
 	args, url := serverFlags(t)

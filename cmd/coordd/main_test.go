@@ -242,6 +242,7 @@ func TestCalledEtcd(t *testing.T) {
 }
 
 func TestServe(t *testing.T) {
+	testlong.Skip(t)
 	args, url := serverFlags(t)
 	out, done, stop := background(t, args...)
 	out.wait(t, `"msg":"ready to serve client requests"`, 1, done)

@@ -65,6 +65,7 @@ func TestManualHasAllThatIsCited(t *testing.T) {
 }
 
 func TestManual(t *testing.T) {
+	testlong.Skip(t)
 	const section = `^## Connection\n\n[^#]*(md#[^#]*)*$`
 	for _, c := range []struct {
 		args, want string

@@ -261,6 +261,7 @@ func openTerminal(t *testing.T) (keyboard, inside *os.File) {
 // On a terminal ^C is for the command to answer, and a lost lock takes with it what the command has
 // started, too.
 func TestLockOnTerminal(t *testing.T) {
+	testlong.Skip(t)
 	args, url := serverFlags(t)
 	out, done, stop := background(t, args...)
 	defer stop()

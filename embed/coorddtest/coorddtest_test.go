@@ -134,6 +134,7 @@ func TestNewestFeaturesWorkAtOnce(t *testing.T) {
 }
 
 func TestSecret(t *testing.T) {
+	testlong.Skip(t)
 	virtual(t, func(t *testing.T) {
 		shared := secret.New()
 		cluster := coorddtest.Start(t, 3, func(cfg *embed.Config) { cfg.Secret = shared })

@@ -23,6 +23,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testrace"
 )
 
@@ -102,6 +103,7 @@ func rootClaims(m *testMember) jwt.MapClaims {
 // Each algorithm works on all members, also on those that were restarted or have only the public key.
 // No member accepts a token of another algorithm, with any key that an attacker can know.
 func TestAlgorithms(t *testing.T) {
+	testlong.Skip(t)
 	testrace.SkipSequential(t)
 	for _, method := range signMethods {
 		t.Run(method, func(t *testing.T) {

@@ -119,6 +119,7 @@ func TestJobQueueDeadWorkersInFront(t *testing.T) {
 }
 
 func TestJobQueueWithOneLivingWorker(t *testing.T) {
+	testlong.Skip(t)
 	withCrew(t, func(c *crew) {
 		conn := testconn.New(c, c.node.Conn(), 1, testconn.Faults{})
 		for range 100 {

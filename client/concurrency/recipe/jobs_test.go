@@ -36,6 +36,7 @@ func empty(t *testing.T, c *client.Client, name string) {
 
 // Jobs run in the order in which they were added. A job whose function fails is the next one again.
 func TestJobQueueOrder(t *testing.T) {
+	testlong.Skip(t)
 	ctx, c := start(t)
 	q := recipe.NewJobQueue(c, "q")
 	const jobs, fails = 250, 120 // more than a worker reads at once

@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestMain(m *testing.M) {
@@ -272,6 +273,7 @@ func (tl *tool) runUntil(ctx context.Context, stop func(), want string, args ...
 
 // A lease that is kept alive is renewed and reported until it is revoked.
 func TestKeepAliveCommand(t *testing.T) {
+	testlong.Skip(t)
 	tl := newTool(t)
 	out, _, _ := tl.run(context.Background(), "", "lease", "grant", "2")
 	id := strings.Fields(out)[1]

@@ -10,11 +10,13 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Both commands that read a stopped member give the same way out of damage, and neither advises a replacement.
 func TestAdviceForDamagedFiles(t *testing.T) {
+	testlong.Skip(t)
 	for _, file := range []string{"WAL", "data file"} {
 		check := func(l *lab) {
 			d := datadir.Dir{Root: l.path("m1")}

@@ -14,6 +14,7 @@ import (
 
 // The old disk is back after a restore. The steps lead to the later data, and overrule comes last.
 func TestDoctorLateDisk(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL, c.Archive.Restore = l.path("archive"), true }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))

@@ -184,6 +184,7 @@ func TestDoctorDamage(t *testing.T) {
 
 // A member that is down misses the entry with its removal, and learns of it only by asking the others.
 func TestDoctorDirectoryOfMemberThatMissedItsRemoval(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")

@@ -31,6 +31,7 @@ func (l *lab) fill(disk string, left int64) string {
 }
 
 func TestDoctorSmallDisk(t *testing.T) {
+	testlong.Skip(t)
 	if !testmount.Inside(t) {
 		return
 	}

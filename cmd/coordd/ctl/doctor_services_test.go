@@ -12,9 +12,11 @@ import (
 	groups "github.com/coordd/coordd/client/concurrency/group"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestDoctorServices(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.AutoCompactionRetention = "1h" }
 		l.found("m1")

@@ -96,6 +96,7 @@ func TestDoctorAlarm(t *testing.T) {
 }
 
 func TestDoctorBackups(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		blocked := filepath.Join(l.dir, "backups")
 		must.OK(l.t, os.WriteFile(blocked, nil, 0o600))

@@ -281,6 +281,7 @@ func TestDoctorHeldLevel(t *testing.T) {
 
 // The stored URL of m3 has https, but TLS fails. The others fall back to its plain address, and the cluster looks healthy.
 func TestDoctorPlainConnections(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.want("member update m3 --peer-urls https://m3:2380", 0)

@@ -201,6 +201,7 @@ func TestLockInterrupted(t *testing.T) {
 // A command can end before the processes that it has started. The lock is released only after they
 // have ended, too.
 func TestLockWaitsForBackground(t *testing.T) {
+	testlong.Skip(t)
 	tl := newTool(t)
 	const background = `(trap "sleep 0.2; echo > %s; exit" TERM; echo > %s; while :; do sleep 0.01; done) >/dev/null 2>&1 &
 		while [ ! -e %[2]s ]; do sleep 0.01; done; `

@@ -16,9 +16,11 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestLockExitCodes(t *testing.T) {
+	testlong.Skip(t)
 	tl := newTool(t)
 	begun, _, _ := tl.background(1, "lock", "--ttl=600", "taken")
 	<-begun
@@ -63,6 +65,7 @@ func TestLockExitCodes(t *testing.T) {
 }
 
 func TestLockTimeout(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		ctx, c := l.t.Context(), l.nodes["m1"].Client()
@@ -83,6 +86,7 @@ func TestLockTimeout(t *testing.T) {
 
 // top counts each waiter once, whether it waits in a call or with a watch.
 func TestTopCountsWaiters(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		ctx := l.t.Context()

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestLs(t *testing.T) {
+	testlong.Skip(t)
 	tl := newTool(t)
 	want := func(code int, pattern, line string) { t.Helper(); tl.match(code, pattern, strings.Fields(line)...) }
 	want(0, `^$`, "ls")

@@ -226,6 +226,7 @@ func TestDumpAndLoadWithoutAuthStatus(t *testing.T) {
 
 // Each command that an error advises to a tenant works for that tenant, at a member and in a namespace.
 func TestAdviceWorksForTenant(t *testing.T) {
+	testlong.Skip(t)
 	quoted := regexp.MustCompile("`([^`]+)`")
 	arguments := map[string]string{"lease grant": " 600"}
 	for _, prefix := range []string{"", "/tenants/"} {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // lacks runs a command line that must succeed without printing a text.
@@ -41,6 +42,7 @@ func TestTenantAddWarnsOfOldValues(t *testing.T) {
 }
 
 func TestMemberChangesPrintNewSettings(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.restart(func(c *embed.Config) {

@@ -7,9 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestUsersWithoutPassword(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		l.want("user add root --no-password", 0)

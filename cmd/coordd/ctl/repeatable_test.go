@@ -3,6 +3,8 @@ package ctl
 import (
 	"fmt"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestAddRoot(t *testing.T) {
@@ -28,6 +30,7 @@ func TestAddRoot(t *testing.T) {
 }
 
 func TestRemoveIfExists(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3", "m4")
 		for _, member := range []string{"m4", fmt.Sprintf("%x", l.nodes["m3"].ID())} {

@@ -189,6 +189,7 @@ func (l *lab) dump(prefix string) string {
 
 // TestRoundTripsOfCredentials checks the part of the command that reads users and roles. The rest needs TLS.
 func TestRoundTripsOfCredentials(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		u := l.nodes["m1"].Client().Users()

@@ -123,6 +123,7 @@ func TestLeasesOverSlowLinks(t *testing.T) {
 }
 
 func TestReplicaWithoutVoters(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = byJoin
 		for _, name := range []string{"m1", "r1"} {

@@ -8,6 +8,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -32,6 +33,7 @@ func TestTenantsHaveTheirOwnLeases(t *testing.T) {
 }
 
 func TestTenantAddContinuesAfterEachStep(t *testing.T) {
+	testlong.Skip(t)
 	tl := newNamingTool(t)
 	steps := []string{
 		"user add @:pw", "lease isolate @", "quota set /tenants/@/ --keys 1", "role add @",

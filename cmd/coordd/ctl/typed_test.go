@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // want runs a command whose arguments are separated by bars. It checks the exit code, and a text on either stream.
@@ -148,6 +149,7 @@ func TestInputsAreNotOverwritten(t *testing.T) {
 }
 
 func TestHintsAfterEmptyResults(t *testing.T) {
+	testlong.Skip(t)
 	tl := newTool(t)
 	tl.want("put|app/a|good", 0, "OK") // revision 2
 	tl.want("put|app/a|bad", 0, "OK")

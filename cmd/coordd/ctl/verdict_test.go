@@ -21,6 +21,7 @@ import (
 
 // Status names each endpoint that is no working member. Only one of another cluster changes its exit code.
 func TestStatusWithOtherEndpoints(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.start("other", "other")
 		l.found("m1", "m2", "m3")
@@ -118,6 +119,7 @@ func TestRoutineCausesNoFindings(t *testing.T) {
 
 // An endpoint that answers without the diagnostics is not down, so its clients are not told to drop it.
 func TestEndpointsWithoutDiagnostics(t *testing.T) {
+	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		defer l.proxy("app/")()

@@ -225,6 +225,7 @@ func TestSeveralClusters(t *testing.T) {
 
 // Two leaders write and merge logs with other bounds, each from a listing that is out of date.
 func TestOverlapsAndMerges(t *testing.T) {
+	testlong.Skip(t)
 	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 1))
 	for range 10 {
 		s, end := newSide(t), uint64(2)
@@ -448,6 +449,7 @@ func TestDamagedLogAmongOthers(t *testing.T) {
 }
 
 func TestListingDuringAMerge(t *testing.T) {
+	testlong.Skip(t)
 	s := newSide(t)
 	var bounds []uint64
 	for i := range uint64(listBatch + 10) {

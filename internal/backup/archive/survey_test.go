@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // pagedStore is a bucket in memory that counts requests as S3 does.
@@ -149,6 +150,7 @@ func TestVerdict(t *testing.T) {
 
 // The cost does not grow with earlier clusters or old logs, and yet changes among those are found.
 func TestVerdictOfALargeArchive(t *testing.T) {
+	testlong.Skip(t)
 	s, store, survey := surveyed(t)
 	for range 20 {
 		s = s.successor()
@@ -270,6 +272,7 @@ func TestLogsAreReadAgainUnderWrites(t *testing.T) {
 }
 
 func TestCostBesideALargeStranger(t *testing.T) {
+	testlong.Skip(t)
 	stranger, store, survey := surveyed(t)
 	stranger.oldLogs(store, 1, 12_000)
 	stranger.snapshot(12_000)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func sleep(ctx context.Context, d time.Duration) error {
@@ -269,6 +271,7 @@ func TestLimitForHandshakes(t *testing.T) {
 
 // The tests of a program share System, whether they run in virtual or in real time.
 func TestLookupsOfOtherTestsDoNotCount(t *testing.T) {
+	testlong.Skip(t)
 	s := new(nameServer)
 	n := &Names{Resolver: s}
 	synctest.Test(t, func(t *testing.T) { _, _ = n.LookupHost(t.Context(), "virtual") })

@@ -117,6 +117,7 @@ func TestEachFileMeetsItsFate(t *testing.T) {
 }
 
 func TestRebuiltMemberLeavesOnlyListedFiles(t *testing.T) {
+	testlong.Skip(t)
 	t.Parallel()
 	m := newMember(t, t.TempDir())
 	m.run(t)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -117,6 +118,7 @@ func TestPowerCut(t *testing.T) {
 
 // Write refuses a value that Read could not return.
 func TestLimit(t *testing.T) {
+	testlong.Skip(t)
 	disk, largest := simfs.NewMem(), word(strings.Repeat("a", maxBytes-len("00000000 \"\"\n")))
 	if err := Write(disk, "/f", largest); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/member"
 )
 
@@ -20,6 +21,7 @@ func at(hosts string) *member.Member {
 }
 
 func TestFollower(t *testing.T) {
+	testlong.Skip(t)
 	const (
 		front, otherFront = "10.0.0.1 10.0.0.1", "10.0.0.2 10.0.0.2"
 		back, otherBack   = "10.1.0.1 10.1.0.1", "10.1.0.2 10.1.0.2"

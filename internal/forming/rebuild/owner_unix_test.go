@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // service is the user who runs the member.
@@ -58,6 +59,7 @@ func TestGiveToOwner(t *testing.T) {
 }
 
 func TestNewFilesGetTheOwner(t *testing.T) {
+	testlong.Skip(t)
 	for name, change := range map[string]func(d datadir.Dir) error{
 		"usual":               func(datadir.Dir) error { return nil },
 		"mount point of root": func(d datadir.Dir) error { return os.Chown(d.Root, 0, 0) },

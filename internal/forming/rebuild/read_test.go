@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -112,6 +113,7 @@ func TestRemovalThatOnlyTheWALHas(t *testing.T) {
 
 // A first start that ends before the WAL exists leaves the same data file as a new member whose WAL is not mounted.
 func TestOnlyAnInterruptedFirstStartIsEmptyWithoutAWAL(t *testing.T) {
+	testlong.Skip(t)
 	joiner := datadir.New{Self: 1, Cluster: 2, Members: []member.Member{{ID: 1, PeerURLs: []string{"http://127.0.0.1:1"}}}}
 	withoutWAL := func(n datadir.New) datadir.Dir {
 		d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -118,6 +119,7 @@ func differences(chosen, newer *auth.State) (r Rights) {
 
 // After the steps of all items, nothing is allowed that the newer state forbids.
 func TestRightsCoverWhatTheNewerStateForbids(t *testing.T) {
+	testlong.Skip(t)
 	file := emptyFile(t)
 	seen := map[RightKind]bool{}
 	for seed := range uint64(2000) {

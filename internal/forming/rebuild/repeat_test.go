@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -42,6 +43,7 @@ func TestRepeatedCommandNeedsNoBackups(t *testing.T) {
 
 // Before the start of the member, the same words are another command if their file has other data.
 func TestRepeatedCommandWithAnotherFile(t *testing.T) {
+	testlong.Skip(t)
 	d := datadir.Dir{Root: t.TempDir()}
 	RunMember(t, d, func(c *client.Client) { must.Get(c.Put(t.Context(), "k", "intact"))(t) })
 	intact := must.Get(os.ReadFile(d.Data()))(t)

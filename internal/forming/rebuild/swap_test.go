@@ -253,6 +253,7 @@ func TestTwoCommandsOnOneMachine(t *testing.T) {
 
 // JSON replaces invalid UTF-8, but the journal and the receipt must keep the bytes of a path.
 func TestRepeatedCommandWithInvalidUTF8(t *testing.T) {
+	testlong.Skip(t)
 	dir := filepath.Join(t.TempDir(), "caf\xe9")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Skip("the file system refuses the name:", err)

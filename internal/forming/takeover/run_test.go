@@ -156,6 +156,7 @@ func TestNothingChangesUntilAllVotersAnswer(t *testing.T) {
 }
 
 func TestVoterIsLostInEachStage(t *testing.T) {
+	testlong.Skip(t)
 	for s := waiting; s <= installing; s++ {
 		for i := range 3 {
 			t.Run(fmt.Sprintf("stage %d/member %d", s, i+1), func(t *testing.T) {

@@ -29,6 +29,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -421,6 +422,7 @@ func TestLocal(t *testing.T) {
 
 // Pages of long names end after about pageBytes, and their cursors lead to all items.
 func TestLongNames(t *testing.T) {
+	testlong.Skip(t)
 	s := newSite(t, nil)
 	ctx := testnode.Context(t)
 	const n, length = 8, 300_000

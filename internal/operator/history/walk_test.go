@@ -11,12 +11,14 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // A walk over two sets finds each event once, and no step reads much more than a crowd.
 func TestWalk(t *testing.T) {
+	testlong.Skip(t)
 	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
 	ctx, c := testnode.Context(t), testnode.Start(t).Client()
 	const heavy, perCrowd = 40, 10 // events; perCrowd of them make a crowd

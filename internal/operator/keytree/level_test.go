@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // readerOf returns a reader of sorted keys. Its counts are too low by stale, as if keys were created after them.
@@ -30,6 +31,7 @@ func readerOf(keys [][]byte, stale int64) Reader {
 }
 
 func TestFirstReadsEachKeyOfAScopeOnce(t *testing.T) {
+	testlong.Skip(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	var keys, want [][]byte
 	var scope Scope

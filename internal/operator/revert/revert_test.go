@@ -138,6 +138,7 @@ func (c *cluster) finish(p *Plan, want map[string]string, left map[string]Action
 // Reverts with other writers, lost responses and interruptions. A key that another client has changed
 // after the first preview keeps that change, and all other keys get their old values.
 func TestAgainstModel(t *testing.T) {
+	testlong.Skip(t)
 	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
 	c := start(t, func(cfg *embed.Config) { cfg.MaxTxnOps = 5 })
 	for round := range 12 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func check(err error) {
@@ -44,6 +45,7 @@ func TestEditKeepsTheRestOfTheFile(t *testing.T) {
 }
 
 func TestFullFileStaysValid(t *testing.T) {
+	testlong.Skip(t)
 	file := filepath.Join(t.TempDir(), "file")
 	_, err := NewSecret(file)
 	for err == nil {

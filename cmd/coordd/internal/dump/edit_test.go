@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // editor is a dump that somebody edits at one key, together with what the text looks like.
@@ -211,6 +212,7 @@ var editsOfLongValues = map[string]func(e *editor){
 
 // Each edit gives what it looks like, or is refused with its line.
 func TestEdits(t *testing.T) {
+	testlong.Skip(t)
 	try := func(name string, edit func(*editor), long func(seed uint64) bool) {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(60) {

@@ -151,6 +151,7 @@ func TestAllProcessesEnd(t *testing.T) {
 }
 
 func TestLingeringProcessIsKilled(t *testing.T) {
+	testlong.Skip(t)
 	for _, onTerminal := range []bool{false, true} {
 		h := hold(t, "hasty", onTerminal, "exec", "trap '' TERM; set -m; cat <&3 & echo begun")
 		h.ends("Killed:false Cut:true " + noDoubt)

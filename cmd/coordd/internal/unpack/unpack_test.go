@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func database(t testing.TB) []byte {
@@ -94,6 +95,7 @@ func TestFormats(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	testlong.Skip(t)
 	db := database(t)
 	half := func(b []byte) []byte { return b[:len(b)/2] }
 	locked := zipOf(db)

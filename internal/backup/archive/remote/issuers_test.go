@@ -18,6 +18,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // issuer stands on loopback for each server that issues keys. The id of a key tells how it was obtained.
@@ -90,6 +91,7 @@ func (i *issuer) count() int {
 }
 
 func TestSourcesOfKeys(t *testing.T) {
+	testlong.Skip(t)
 	const (
 		envKeys   = " AWS_ACCESS_KEY_ID=env AWS_SECRET_ACCESS_KEY=s"
 		webToken  = " AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=web"

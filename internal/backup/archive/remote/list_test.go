@@ -109,6 +109,7 @@ func TestListingPassesDeleteMarkers(t *testing.T) {
 }
 
 func TestListingOfVersions(t *testing.T) {
+	testlong.Skip(t)
 	bucket := versioned{"c/a": true, "c/z": true}
 	for i := range 1100 {
 		bucket[fmt.Sprint("c/m", i)] = false
