@@ -115,8 +115,8 @@ func TestUpdateKeepsTheDigitsOfTheInitialValue(t *testing.T) {
 	}
 }
 
-// item and tree are the types of two versions of a program. Added has the fields of the newer one, and ID is the type of
-// a large number.
+// item and tree are the types of two versions of a program. Added has the fields of the newer one, and ID is the type
+// of a large number.
 type (
 	item[Added, ID any] struct {
 		Name  string
@@ -140,8 +140,8 @@ type (
 	newerItem = item[added, uint64]
 )
 
-// change makes random changes that depend only on the seed, of which at most one is in the slice. It returns the element
-// that it has changed in place, as it was before.
+// change makes random changes that depend only on the seed, of which at most one is in the slice. It returns the
+// element that it has changed in place, as it was before.
 func (v *tree[Added, ID]) change(seed uint64) (changed item[Added, ID]) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	key := func() string { return []string{"a", "A", "b"}[r.IntN(3)] }

@@ -13,8 +13,8 @@ import (
 const beginInUTF16 = "B\x00E\x00G\x00I\x00N"
 
 // Certificates returns the usable certificates in a PEM file, and ignores its other content, such as a key. Unlike
-// [x509.CertPool.AppendCertsFromPEM], it also returns an error if one is unusable, or if there is none. The error's text
-// continues a sentence that begins with the name of the file.
+// [x509.CertPool.AppendCertsFromPEM], it also returns an error if one is unusable, or if there is none. The error's
+// text continues a sentence that begins with the name of the file.
 func Certificates(content []byte) (usable []*x509.Certificate, first error) {
 	text := PEM(content)
 	if bytes.Contains(text, []byte(beginInUTF16)) {

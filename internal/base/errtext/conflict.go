@@ -37,8 +37,8 @@ var oldConflicts = []struct {
 }
 
 // Conflict returns the kind of a conflict, and its reason without the advice, from a text that has come without a kind:
-// in a record that release 0.8 or an earlier one has stored, or among the errors of etcd's call Status. general is the kind
-// that the place of the text shows, such as [advice.Quarantined]. It is the result if the text shows no more.
+// in a record that release 0.8 or an earlier one has stored, or among the errors of etcd's call Status. general is the
+// kind that the place of the text shows, such as [advice.Quarantined]. It is the result if the text shows no more.
 func Conflict(general advice.Kind, text string) (kind advice.Kind, reason string) {
 	reason, _, _ = strings.Cut(text, ". ")
 	for _, old := range oldConflicts {
