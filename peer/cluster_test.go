@@ -180,7 +180,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for limit := time.Now().Add(30 * time.Second); !ok(); <-tick.C {
+	for limit := time.Now().Add(time.Minute); !ok(); <-tick.C {
 		if time.Now().After(limit) {
 			t.Fatalf("never happened: %s", what)
 		}

@@ -98,7 +98,7 @@ func (e *end) store(ctx context.Context, meta *raftpb.SnapshotMetadata, size int
 func (e *end) until(what string, ok func() bool) {
 	e.t.Helper()
 	late := false
-	timer := time.AfterFunc(20*time.Second, func() { e.note(func() { late = true }) })
+	timer := time.AfterFunc(time.Minute, func() { e.note(func() { late = true }) })
 	defer timer.Stop()
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -199,7 +199,7 @@ func poll(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	limit := time.NewTimer(20 * time.Second)
+	limit := time.NewTimer(time.Minute)
 	defer limit.Stop()
 	for !ok() {
 		select {

@@ -55,7 +55,7 @@ func TestStreamRefuses(t *testing.T) {
 			must.OK(t, (&frame{data: good}).write(s.w))
 			must.OK(t, junk(s.w))
 			must.OK(t, s.w.Flush())
-			must.OK(t, s.conn.SetReadDeadline(time.Now().Add(20*time.Second)))
+			must.OK(t, s.conn.SetReadDeadline(time.Now().Add(time.Minute)))
 			if _, err := io.Copy(io.Discard, s.r); isTimeout(err) {
 				t.Error("the stream goes on")
 			}

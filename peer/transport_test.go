@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -95,42 +96,46 @@ func TestURLsOfCalls(t *testing.T) {
 
 // An unreachable member is reported. Once it is back at its address, messages arrive again soon.
 func TestReconnect(t *testing.T) {
-	a, b := newEnd(t, 1, ""), newEnd(t, 2, socket(t))
-	a.knows(b)
-	a.connected(b)
-	since := a.tr.ActiveSince(2)
-	if d := time.Since(since); d < 0 || d > time.Minute {
-		t.Errorf("active since %v", since)
-	}
-	if err := b.tr.Close(); err != nil {
-		t.Fatal(err)
-	}
-	a.until("reported", func() bool { return a.unreachable[2] > 0 })
-	poll(t, "inactive", func() bool { return a.tr.ActiveSince(2).IsZero() })
-	// While the member is down, messages are dropped and reported.
-	poll(t, "dropped", func() bool {
-		a.mu.Lock()
-		before := a.unreachable[2]
-		a.mu.Unlock()
-		a.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0)})
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return a.unreachable[2] > before
+	synctest.Test(t, func(t *testing.T) {
+		network := newPipes()
+		a := newEndOn(t, 1, network.listen("a"), func(c *Config) { c.Dialer = network.dial })
+		b := newEndOn(t, 2, network.listen("b"))
+		a.knows(b)
+		a.connected(b)
+		since := a.tr.ActiveSince(2)
+		if d := time.Since(since); d < 0 || d > time.Minute {
+			t.Errorf("active since %v", since)
+		}
+		if err := b.tr.Close(); err != nil {
+			t.Fatal(err)
+		}
+		a.until("reported", func() bool { return a.unreachable[2] > 0 })
+		poll(t, "inactive", func() bool { return a.tr.ActiveSince(2).IsZero() })
+		// While the member is down, messages are dropped and reported.
+		poll(t, "dropped", func() bool {
+			a.mu.Lock()
+			before := a.unreachable[2]
+			a.mu.Unlock()
+			a.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0)})
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			return a.unreachable[2] > before
+		})
+		b2 := newEndOn(t, 2, network.listen("b"))
+		begin := time.Now()
+		a.connected(b2)
+		if took := time.Since(begin); took > 5*time.Second {
+			t.Errorf("it took %v to reach the restarted member", took)
+		}
+		a.tr.Send([]*raftpb.Message{message(raftpb.MsgVote, 1, 2, 7)})
+		b2.until("delivered", func() bool { return len(b2.got) > 0 })
+		if n := a.logs.FilterMessage("cannot reach another member").Len(); n == 0 || n > 4 {
+			t.Errorf("the trouble was logged %d times", n)
+		}
+		if a.logs.FilterMessage("reached another member again").Len() == 0 {
+			t.Error("the end of the trouble was not logged")
+		}
 	})
-	b2 := newEnd(t, 2, b.addr)
-	begin := time.Now()
-	a.connected(b2)
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("it took %v to reach the restarted member", took)
-	}
-	a.tr.Send([]*raftpb.Message{message(raftpb.MsgVote, 1, 2, 7)})
-	b2.until("delivered", func() bool { return len(b2.got) > 0 })
-	if n := a.logs.FilterMessage("cannot reach another member").Len(); n == 0 || n > 4 {
-		t.Errorf("the trouble was logged %d times", n)
-	}
-	if a.logs.FilterMessage("reached another member again").Len() == 0 {
-		t.Error("the end of the trouble was not logged")
-	}
 }
 
 // Messages sent while the first connection is opened are kept.
@@ -328,47 +333,29 @@ func TestCalls(t *testing.T) {
 
 // Close does not wait for a member that reads nothing, and can be called again.
 func TestCloseWhileBlocked(t *testing.T) {
-	ln, err := net.Listen("tcp", testport.Address(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	accepted := make(chan net.Conn, 10)
-	go func() {
-		defer close(accepted)
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			accepted <- c // and never read
+	synctest.Test(t, func(t *testing.T) {
+		network := newPipes()
+		ln := network.listen("b")
+		defer ln.Close()
+		a := newEndOn(t, 1, network.listen("a"), func(c *Config) { c.Dialer = network.dial })
+		must.OK(t, a.tr.Update(2, []string{"http://" + ln.Addr().String()}))
+		unread := must.Get(ln.Accept())(t)
+		defer unread.Close()
+		a.tr.Send([]*raftpb.Message{message(raftpb.MsgApp, 1, 2, 1, &raftpb.Entry{Data: make([]byte, 8<<20)})})
+		synctest.Wait()
+		begin := time.Now()
+		for range 2 {
+			must.OK(t, a.tr.Close())
 		}
-	}()
-	a := newEnd(t, 1, "")
-	if err := a.tr.Update(2, []string{"http://" + ln.Addr().String()}); err != nil {
-		t.Fatal(err)
-	}
-	conn := <-accepted
-	defer conn.Close()
-	a.tr.Send([]*raftpb.Message{message(raftpb.MsgApp, 1, 2, 1, &raftpb.Entry{Data: make([]byte, 8<<20)})})
-	begin := time.Now()
-	for range 2 {
-		if err := a.tr.Close(); err != nil {
-			t.Fatal(err)
+		if took := time.Since(begin); took > time.Second {
+			t.Errorf("Close took %v", took)
 		}
-	}
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("Close took %v", took)
-	}
-	a.tr.Send([]*raftpb.Message{message(raftpb.MsgApp, 1, 2, 1), snapMessage(1, 2, 1)})
-	if err := a.tr.Update(3, []string{"http://127.0.0.1:1"}); err != nil {
-		t.Error(err)
-	}
-	a.tr.Start()
-	ln.Close()
-	for c := range accepted {
-		c.Close()
-	}
+		a.tr.Send([]*raftpb.Message{message(raftpb.MsgApp, 1, 2, 1), snapMessage(1, 2, 1)})
+		if err := a.tr.Update(3, []string{"http://" + ln.Addr().String()}); err != nil {
+			t.Error(err)
+		}
+		a.tr.Start()
+	})
 }
 
 // Messages for a member that reads nothing fill the queue. Further ones are dropped and reported.
