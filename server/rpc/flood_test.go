@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/test/testbed"
 )
 
 // TestResetFlood checks that calls which are opened and reset at once do not pile up: other
@@ -46,12 +47,14 @@ func TestResetFlood(t *testing.T) {
 	}
 	defer conn.Close()
 	wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
+	before := int64(runtime.NumGoroutine())
 	if _, err := conn.Write(resets(t, calls)); err != nil {
 		t.Fatal(err)
 	}
-	<-done
-	if most.Load() > 500 {
-		t.Errorf("%d goroutines at once for %d calls that were reset", most.Load(), calls)
+	testbed.Await(t, done)
+	got := most.Load() - before
+	if t.Logf("%d goroutines at once for %d calls that were reset", got, calls); got > 500 {
+		t.Error("want at most 500")
 	}
 }
 

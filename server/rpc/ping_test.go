@@ -133,7 +133,6 @@ func isClosed(c <-chan struct{}) bool {
 func TestPingWithoutReader(t *testing.T) {
 	server, client := net.Pipe()
 	c := &pingConn{Conn: server}
-	before := runtime.NumGoroutine()
 	for range 100 {
 		response := c.ping()
 		go func() { _, _ = client.Write([]byte(strings.Replace(h2frame.Ping, "\x06\x00", "\x06\x01", 1))) }()
@@ -143,8 +142,11 @@ func TestPingWithoutReader(t *testing.T) {
 			}
 		}
 	}
-	if got := runtime.NumGoroutine() - before; got > 10 {
-		t.Errorf("%d goroutines wait to write pings", got)
+	// Only the goroutines that write pings count, because those of the client may not have ended yet.
+	stacks := make([]byte, 1<<20)
+	stacks = stacks[:runtime.Stack(stacks, true)]
+	if got := bytes.Count(stacks, []byte("(*pingConn).startPing in goroutine")); got == 0 || got > 10 {
+		t.Errorf("%d goroutines wait to write pings, want 1 to 10", got)
 	}
 	_ = server.Close()
 }
