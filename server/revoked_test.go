@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -30,6 +31,16 @@ type rightsTest struct {
 	reads   atomic.Int64  // secrets that u could read
 	calls   chan struct{} // receives a value after a call of u, if somebody waits for it
 	done    chan struct{}
+
+	mu     sync.Mutex // guards random
+	random *rand.Rand
+}
+
+// intN returns a random number below n.
+func (c *rightsTest) intN(n int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.random.IntN(n)
 }
 
 // change changes users or roles at any member.
@@ -40,7 +51,7 @@ func (c *rightsTest) change(r *requestpb.InternalRaftRequest) {
 	}
 }
 
-func (c *rightsTest) any() *Node { return c.nodes[rand.IntN(len(c.nodes))] }
+func (c *rightsTest) any() *Node { return c.nodes[c.intN(len(c.nodes))] }
 
 func (c *rightsTest) grant() {
 	c.t.Helper()
@@ -73,7 +84,7 @@ func (c *rightsTest) again(f func(ctx context.Context) error) func() {
 			case <-c.done:
 				return
 			case c.calls <- struct{}{}:
-			case <-time.After(time.Duration(rand.IntN(300)) * time.Microsecond):
+			case <-time.After(time.Duration(c.intN(300)) * time.Microsecond):
 			}
 		}
 	}
@@ -162,6 +173,7 @@ func TestRevokedRights(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := &rightsTest{cluster: newCluster(t, 3).run(), calls: make(chan struct{}), done: make(chan struct{})}
+		c.random = rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
 		for _, r := range []*requestpb.InternalRaftRequest{
 			{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: auth.Root, HashedPassword: "x"}},
 			{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}},
@@ -185,7 +197,7 @@ func TestRevokedRights(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for range rand.IntN(30) {
+			for range c.intN(30) {
 				<-c.calls
 			}
 			c.kept("s/written", round)

@@ -106,8 +106,8 @@ func (r *randomArchive) open(sizes folding) *Catalog {
 func eachRandomArchive(t *testing.T, f func(r *randomArchive)) {
 	seed := testseed.Or(t, 0)
 	var all, folded int32
-	for round := range uint64(40) {
-		r := newRandomArchive(t, rand.New(rand.NewPCG(seed, round)))
+	for round := range testseed.Until(t, 40, "a fifth of the logs in runs", func() bool { return folded >= all/5 }) {
+		r := newRandomArchive(t, rand.New(rand.NewPCG(seed, uint64(round))))
 		for _, w := range r.open(r.sizes).windows() {
 			for _, l := range w.Logs {
 				all += l.objects()
@@ -118,9 +118,6 @@ func eachRandomArchive(t *testing.T, f func(r *randomArchive)) {
 		if t.Failed() {
 			t.Fatalf("in round %d, with %+v", round, r.sizes)
 		}
-	}
-	if folded < all/5 {
-		t.Errorf("only %d of %d logs are in runs", folded, all)
 	}
 }
 
