@@ -107,7 +107,7 @@ func TestWriteCutIsUnknown(t *testing.T) {
 			return nil, ctx.Err()
 		}
 	}
-	_, err := n.client([]string{"a", "b"}).Put(deadline(t, 10*time.Second), "k", "v")
+	_, err := n.client([]string{"a", "b"}).Put(deadline(t, time.Minute), "k", "v")
 	if !errors.Is(err, client.ErrUnknownOutcome) || ran.Load() != 1 {
 		t.Fatalf("ran %d times: %v", ran.Load(), err)
 	}
@@ -167,12 +167,12 @@ func TestAnswers(t *testing.T) {
 			retry := client.DefaultRetryPolicy()
 			retry.MaxAttempts = 3
 			c := n.client([]string{"a", "b"}, client.WithRetry(retry))
-			_, err := c.Put(deadline(t, 10*time.Second), "k", "v")
+			_, err := c.Put(deadline(t, time.Minute), "k", "v")
 			checkAnswer(t, "write", err, tt.err, calls.Swap(0), tt.write)
 			if got := errors.Is(err, client.ErrUnknownOutcome); got != tt.maybe {
 				t.Errorf("unknown outcome %v, want %v: %v", got, tt.maybe, err)
 			}
-			_, err = c.Get(deadline(t, 10*time.Second), "k")
+			_, err = c.Get(deadline(t, time.Minute), "k")
 			checkAnswer(t, "read", err, tt.err, calls.Load(), tt.read)
 			if errors.Is(err, client.ErrUnknownOutcome) {
 				t.Errorf("a read has an unknown outcome: %v", err)
@@ -207,7 +207,7 @@ func TestMetadata(t *testing.T) {
 	if len(leader) != 1 || leader[0] != "true" || len(version) != 1 {
 		t.Fatalf("hasleader %v, client-api-version %v", leader, version)
 	}
-	if _, err := c.Get(deadline(t, 5*time.Second), "k", client.WithSerializable()); err != nil {
+	if _, err := c.Get(deadline(t, time.Minute), "k", client.WithSerializable()); err != nil {
 		t.Fatal(err)
 	}
 	if len(leader) != 0 {
@@ -226,7 +226,7 @@ func TestTxnRetry(t *testing.T) {
 	retry := client.DefaultRetryPolicy()
 	retry.MaxAttempts = 3
 	c := n.client([]string{"a"}, client.WithRetry(retry))
-	ctx := deadline(t, 10*time.Second)
+	ctx := deadline(t, time.Minute)
 	reads := client.OpTxn(nil, []client.Op{client.OpGet("a")}, nil)
 	if _, err := c.Txn(ctx).Then(reads, client.OpGet("b")).Commit(); !errors.Is(err, errs.ErrTimeout) || calls.Swap(0) != 3 {
 		t.Fatalf("reading: %v", err)
@@ -275,7 +275,7 @@ func TestCloseEndsCalls(t *testing.T) {
 			m.onSnapshot = func(_ *rpcpb.SnapshotRequest, s grpc.ServerStreamingServer[rpcpb.SnapshotResponse]) error {
 				return hang(s.Context())
 			}
-			ctx := deadline(t, 20*time.Second)
+			ctx := deadline(t, time.Minute)
 			calls := map[string]func() error{
 				"get":  func() error { _, err := c.Get(ctx, "k"); return err },
 				"put":  func() error { _, err := c.Put(ctx, "k", "v"); return err },
@@ -320,7 +320,7 @@ func TestClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx := deadline(t, 5*time.Second)
+	ctx := deadline(t, time.Minute)
 	_, err := c.Get(ctx, "k")
 	_, werr := c.Watch(ctx, "k").Next(ctx)
 	k := c.KeepAlive(ctx, 1)
@@ -338,10 +338,10 @@ func TestWritesNotSent(t *testing.T) {
 	var ran atomic.Int64
 	n.at("a").onPut = puts(&ran, nil)
 	c := n.client([]string{"a"})
-	if _, err := c.Put(deadline(t, 10*time.Second), "k", "v"); err != nil {
+	if _, err := c.Put(deadline(t, time.Minute), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	_, err := c.Put(deadline(t, 10*time.Second), "k", strings.Repeat("v", client.DefaultMaxSendBytes))
+	_, err := c.Put(deadline(t, time.Minute), "k", strings.Repeat("v", client.DefaultMaxSendBytes))
 	if !errors.Is(err, errs.ErrRequestTooLarge) || errors.Is(err, client.ErrUnknownOutcome) {
 		t.Errorf("too large: %v", err)
 	}

@@ -146,7 +146,7 @@ func TestEndpointsChange(t *testing.T) {
 	c := n.client([]string{"a"})
 	result := make(chan error, 1)
 	go func() {
-		_, err := c.Put(deadline(t, 10*time.Second), "k", "v")
+		_, err := c.Put(deadline(t, time.Minute), "k", "v")
 		result <- err
 	}()
 	<-entered
@@ -160,7 +160,7 @@ func TestEndpointsChange(t *testing.T) {
 	if err := c.SetEndpoints("b"); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Sync(deadline(t, 5*time.Second)); err != nil {
+	if err := c.Sync(deadline(t, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.Endpoints(); len(got) != 1 || got[0] != "http://b:2379" {

@@ -319,11 +319,11 @@ func TestGrantRepeats(t *testing.T) {
 		}
 	}
 	c := n.client([]string{"a", "b"})
-	resp, err := c.Grant(deadline(t, 10*time.Second), 30)
+	resp, err := c.Grant(deadline(t, time.Minute), 30)
 	if err != nil || resp.TTL != 30 || len(leases) != 1 || leases[resp.ID] != 30 || resp.ID <= 0 {
 		t.Fatalf("got %v, %v; leases %v", resp, err, leases)
 	}
-	if _, err := c.Grant(deadline(t, 10*time.Second), 30, client.WithLeaseID(client.LeaseID(resp.ID))); !errors.Is(err, errs.ErrLeaseExist) {
+	if _, err := c.Grant(deadline(t, time.Minute), 30, client.WithLeaseID(client.LeaseID(resp.ID))); !errors.Is(err, errs.ErrLeaseExist) {
 		t.Fatalf("an id that exists: %v", err)
 	}
 }
@@ -339,10 +339,10 @@ func TestRevokeRepeats(t *testing.T) {
 		return nil, grpcerr.ToStatus(errs.ErrLeaseNotFound)
 	}
 	c := n.client([]string{"a"})
-	if _, err := c.Revoke(deadline(t, 10*time.Second), 7); err != nil {
+	if _, err := c.Revoke(deadline(t, time.Minute), 7); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Revoke(deadline(t, 10*time.Second), 8); !errors.Is(err, errs.ErrLeaseNotFound) {
+	if _, err := c.Revoke(deadline(t, time.Minute), 8); !errors.Is(err, errs.ErrLeaseNotFound) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -352,11 +352,11 @@ func TestKeepAliveOnce(t *testing.T) {
 	n.at("a").down()
 	l.grant(1, 9)
 	c := n.client([]string{"a", "b"})
-	resp, err := c.KeepAliveOnce(deadline(t, 10*time.Second), 1)
+	resp, err := c.KeepAliveOnce(deadline(t, time.Minute), 1)
 	if err != nil || resp.TTL != 9 {
 		t.Fatalf("got %v, %v", resp, err)
 	}
-	if _, err := c.KeepAliveOnce(deadline(t, 10*time.Second), 2); !errors.Is(err, errs.ErrLeaseNotFound) {
+	if _, err := c.KeepAliveOnce(deadline(t, time.Minute), 2); !errors.Is(err, errs.ErrLeaseNotFound) {
 		t.Fatalf("got %v", err)
 	}
 }

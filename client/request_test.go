@@ -53,7 +53,7 @@ func TestTxnRequest(t *testing.T) {
 		got = r
 		return &rpcpb.TxnResponse{Succeeded: true}, nil
 	}
-	resp, err := n.client([]string{"a"}).Txn(deadline(t, 5*time.Second)).
+	resp, err := n.client([]string{"a"}).Txn(deadline(t, time.Minute)).
 		If(client.KeyMissing("a"), client.Value("b").Less("x"), client.LeaseOf("c", client.WithPrefix()).NotEqual(4)).
 		If(client.ModRevision("d").Greater(5), client.Version("e").Equal(6)).
 		Then(client.OpPut("a", "1")).

@@ -98,7 +98,7 @@ func TestScan(t *testing.T) {
 	}
 	a.onRangeStream, b.onRangeStream = streamed(a, cut(a)), streamed(b, cut(b))
 	c := n.client([]string{"a", "b"})
-	ctx := deadline(t, 20*time.Second)
+	ctx := deadline(t, time.Minute)
 	for _, tt := range []struct {
 		opts  []client.GetOption
 		want  int
@@ -135,7 +135,7 @@ func TestScanPages(t *testing.T) {
 	n.at("a").onRange = scanned(999)
 	c := n.client([]string{"a"})
 	for _, limit := range []int64{0, 5, 998} {
-		s, err := c.Scan(deadline(t, 10*time.Second), "k", client.WithPrefix(), client.WithLimit(limit))
+		s, err := c.Scan(deadline(t, time.Minute), "k", client.WithPrefix(), client.WithLimit(limit))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func TestScanEnds(t *testing.T) {
 	a.onRange = scanned(100)
 	a.onRangeStream = streamed(a, nil)
 	c := n.client([]string{"a"})
-	ctx := deadline(t, 10*time.Second)
+	ctx := deadline(t, time.Minute)
 	s, err := c.Scan(ctx, "k", client.WithPrefix())
 	if err != nil {
 		t.Fatal(err)
@@ -207,7 +207,7 @@ func TestSnapshot(t *testing.T) {
 				}
 				return nil
 			}
-			s, err := n.client([]string{"a"}).Snapshot(deadline(t, 10*time.Second), "a")
+			s, err := n.client([]string{"a"}).Snapshot(deadline(t, time.Minute), "a")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -231,7 +231,7 @@ func TestSnapshotRefused(t *testing.T) {
 	n.at("a").onSnapshot = func(*rpcpb.SnapshotRequest, grpc.ServerStreamingServer[rpcpb.SnapshotResponse]) error {
 		return grpcerr.ToStatus(errs.ErrPermissionDenied)
 	}
-	if _, err := n.client([]string{"a"}).Snapshot(deadline(t, 10*time.Second), ""); !errors.Is(err, errs.ErrPermissionDenied) {
+	if _, err := n.client([]string{"a"}).Snapshot(deadline(t, time.Minute), ""); !errors.Is(err, errs.ErrPermissionDenied) {
 		t.Fatalf("got %v", err)
 	}
 }

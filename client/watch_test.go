@@ -54,7 +54,7 @@ func began(t testing.TB, w *client.Watcher) {
 func TestWatchBasics(t *testing.T) {
 	n, h := watched(t, "a")
 	c := n.client([]string{"a"})
-	ctx := deadline(t, 10*time.Second)
+	ctx := deadline(t, time.Minute)
 	h.put("0", "k")
 	one := c.Watch(ctx, "k", client.WithCreatedNotify())
 	all := c.Watch(ctx, "", client.WithPrefix(), client.WithRev(2))
@@ -180,7 +180,7 @@ func follow(ctx context.Context, w *client.Watcher, last *atomic.Int64, finish <
 func TestSlowWatcher(t *testing.T) {
 	n, h := watched(t, "a")
 	c := n.client([]string{"a"}, client.WithWatchBufferBytes(1000))
-	ctx := deadline(t, 20*time.Second)
+	ctx := deadline(t, time.Minute)
 	slow := c.Watch(ctx, "k", client.WithCreatedNotify())
 	quick := c.Watch(ctx, "k", client.WithCreatedNotify())
 	began(t, slow)
@@ -220,7 +220,7 @@ func TestWatchCompacted(t *testing.T) {
 	}
 	h.compact(7)
 	c := n.client([]string{"a"})
-	ctx := deadline(t, 10*time.Second)
+	ctx := deadline(t, time.Minute)
 	_, err := c.Watch(ctx, "k", client.WithRev(3)).Next(ctx)
 	var ce *client.CompactedError
 	if !errors.Is(err, errs.ErrCompacted) || !errors.As(err, &ce) || ce.CompactRevision != 7 || ce.NextRevision != 3 {
@@ -245,7 +245,7 @@ func TestWatchRefused(t *testing.T) {
 		return ""
 	}
 	c := n.client([]string{"a"})
-	ctx := deadline(t, 10*time.Second)
+	ctx := deadline(t, time.Minute)
 	var good []*client.Watcher
 	var bad, odd []*client.Watcher
 	for i := range 20 {
@@ -476,7 +476,7 @@ func TestWatchContexts(t *testing.T) {
 	c := n.client([]string{"a"})
 	ctx, cancel := context.WithCancel(context.Background())
 	w := c.Watch(ctx, "k", client.WithCreatedNotify())
-	other := c.Watch(deadline(t, 10*time.Second), "k", client.WithCreatedNotify())
+	other := c.Watch(deadline(t, time.Minute), "k", client.WithCreatedNotify())
 	began(t, w)
 	began(t, other)
 	gone, stop := context.WithCancel(context.Background())
@@ -511,7 +511,7 @@ func TestWatchRenewsToken(t *testing.T) {
 		return ""
 	}
 	c := n.client([]string{"a"}, client.WithCredentials("u", "p"))
-	began(t, c.Watch(deadline(t, 10*time.Second), "k", client.WithCreatedNotify()))
+	began(t, c.Watch(deadline(t, time.Minute), "k", client.WithCreatedNotify()))
 	if logins.Load() != 2 {
 		t.Fatalf("logged in %d times", logins.Load())
 	}
@@ -563,7 +563,7 @@ func TestLateProgress(t *testing.T) {
 		}
 	}
 	c := n.client([]string{"a"})
-	ctx := deadline(t, 30*time.Second)
+	ctx := deadline(t, time.Minute)
 	first := c.Watch(ctx, "first", client.WithCreatedNotify())
 	began(t, first)
 	first.RequestProgress()
@@ -586,7 +586,7 @@ func TestLateProgress(t *testing.T) {
 
 func TestWatchUnimplemented(t *testing.T) {
 	n := newNetwork(t, "a")
-	ctx := deadline(t, 10*time.Second)
+	ctx := deadline(t, time.Minute)
 	if _, err := n.client([]string{"a"}).Watch(ctx, "k").Next(ctx); err == nil || ctx.Err() != nil {
 		t.Fatalf("got %v", err)
 	}

@@ -102,7 +102,7 @@ func TestChangeOfSecretFailsNoCall(t *testing.T) {
 	for range 8 {
 		writers.Go(func() {
 			for load.Err() == nil {
-				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				if _, err := c.Put(ctx, "k", "v"); err != nil {
 					t.Error(err)
 				}

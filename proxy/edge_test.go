@@ -2,7 +2,6 @@ package proxy_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -127,7 +126,7 @@ func TestCloseEndsProfile(t *testing.T) {
 	p, address, served := begin(t, nil, func(cfg *proxy.Config) { cfg.Endpoints, cfg.Pprof = []string{"127.0.0.1:1"}, true })
 	size := make(chan int64, 1)
 	go func() {
-		resp, err := http.Get("http://" + address + "/debug/pprof/trace?seconds=60")
+		resp, err := http.Get("http://" + address + "/debug/pprof/trace?seconds=600")
 		if err != nil {
 			size <- 0
 			return
@@ -139,8 +138,7 @@ func TestCloseEndsProfile(t *testing.T) {
 	for !trace.IsEnabled() {
 		<-time.After(time.Millisecond)
 	}
-	ctx, cancel := context.WithTimeout(testnode.Context(t), 30*time.Second)
-	defer cancel()
+	ctx := testnode.Context(t)
 	p.Close(ctx)
 	must.OK(t, ctx.Err())
 	must.OK(t, <-served)

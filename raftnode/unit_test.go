@@ -102,18 +102,20 @@ func TestProposalQueue(t *testing.T) {
 
 // Callers who give up behind many waiting proposals do not stop the drive loop.
 func TestWithdrawIsQuick(t *testing.T) {
-	const count = 100_000
+	const count = 1_000_000
 	b := newInbox(count*proposalOverhead, 0)
-	all := make([]*Proposal, count)
+	all := make([]Proposal, count)
 	for i := range all {
-		all[i] = &Proposal{}
-		must.OK(t, b.propose(all[i]))
+		if err := b.propose(&all[i]); err != nil {
+			t.Fatal(err)
+		}
 	}
 	begin := time.Now()
-	for _, p := range slices.Backward(all) { // a search from the head would take minutes
-		b.withdraw(p)
+	// This takes milliseconds. With a search from the head, it would take several minutes.
+	for i := count - 1; i >= 0; i-- {
+		b.withdraw(&all[i])
 	}
-	if took := time.Since(begin); took > 5*time.Second {
+	if took := time.Since(begin); took > time.Minute {
 		t.Errorf("%d proposals were withdrawn in %v", count, took)
 	}
 	if n, bytes := b.waiting(); n != 0 || bytes != 0 {

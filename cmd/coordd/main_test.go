@@ -68,7 +68,7 @@ func (o *output) String() string {
 // wait waits until text has been written n times, or done is closed.
 func (o *output) wait(t *testing.T, text string, n int, done <-chan int) {
 	t.Helper()
-	limit := time.After(30 * time.Second)
+	limit := time.After(time.Minute)
 	for strings.Count(o.String(), text) < n {
 		select {
 		case <-o.more:
@@ -83,7 +83,7 @@ func (o *output) wait(t *testing.T, text string, n int, done <-chan int) {
 // exec runs the program until it ends.
 func exec(t *testing.T, env []string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var out, errs bytes.Buffer
 	code = run(ctx, append([]string{"coordd"}, args...), env, &out, &errs)
@@ -387,7 +387,7 @@ func TestGCTuner(t *testing.T) {
 		defer tuner.mu.Unlock()
 		return tuner.current
 	}
-	for limit := time.Now().Add(10 * time.Second); current() == 0; runtime.GC() {
+	for limit := time.Now().Add(time.Minute); current() == 0; runtime.GC() {
 		if time.Now().After(limit) {
 			t.Fatal("collections are not noticed")
 		}

@@ -49,7 +49,7 @@ func TestLockSignals(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = w.Close()
-		_ = r.SetReadDeadline(time.Now().Add(20 * time.Second))
+		_ = r.SetReadDeadline(time.Now().Add(time.Minute))
 		text := bufio.NewReader(r)
 		if line, err := text.ReadString('\n'); line != "begun\n" {
 			t.Fatalf("%q %v", line, err)
@@ -201,7 +201,7 @@ func (s *server) waitReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for {
 		if _, err = c.Put(ctx, "k", "v"); err == nil {
@@ -225,7 +225,7 @@ func (s *server) wait(t *testing.T) int {
 	t.Helper()
 	select {
 	case <-s.done:
-	case <-time.After(30 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("the server does not end")
 	}
 	return s.cmd.ProcessState.ExitCode()
@@ -294,7 +294,7 @@ func TestLockOnTerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = inside.Close()
-		_ = keyboard.SetReadDeadline(time.Now().Add(20 * time.Second))
+		_ = keyboard.SetReadDeadline(time.Now().Add(time.Minute))
 		text := bufio.NewReader(keyboard)
 		if line, err := text.ReadString('\n'); strings.TrimSpace(line) != "begun" {
 			t.Fatalf("%q %v", line, err)

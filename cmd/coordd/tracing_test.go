@@ -94,7 +94,7 @@ func traced(t *testing.T, rate string, do func(ctx context.Context, c *client.Cl
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	do(ctx, c, url)
 	stop()

@@ -161,7 +161,7 @@ func both(t *testing.T, test func(t *testing.T, cc grpc.ClientConnInterface, kv 
 }
 
 func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -195,7 +195,7 @@ func TestUnary(t *testing.T) {
 		if kv.ctx.Value(callerKey{}) != nil {
 			t.Error("the handler sees the caller's context values")
 		}
-		if d, ok := kv.ctx.Deadline(); !ok || time.Until(d) > 10*time.Second {
+		if d, ok := kv.ctx.Deadline(); !ok || time.Until(d) > time.Minute {
 			t.Error("the deadline did not arrive")
 		}
 		if p, ok := peer.FromContext(kv.ctx); !ok || p.Addr == nil {

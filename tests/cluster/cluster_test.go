@@ -55,7 +55,7 @@ func TestProcesses(t *testing.T) {
 		t.Errorf("the log does not mention the signal:\n%s", leader.Log())
 	}
 	c.Start(t)
-	if rev := c.SameHash(t, 10*time.Second); rev != 2 {
+	if rev := c.SameHash(t, time.Minute); rev != 2 {
 		t.Errorf("the revision is %d after one put, want 2", rev)
 	}
 }

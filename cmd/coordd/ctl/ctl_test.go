@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -23,7 +24,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 func TestMain(m *testing.M) {
@@ -273,32 +273,34 @@ func (tl *tool) runUntil(ctx context.Context, stop func(), want string, args ...
 
 // A lease that is kept alive is renewed and reported until it is revoked.
 func TestKeepAliveCommand(t *testing.T) {
-	testlong.Skip(t)
-	tl := newTool(t)
-	out, _, _ := tl.run(context.Background(), "", "lease", "grant", "2")
-	id := strings.Fields(out)[1]
-	renewed := make(chan struct{})
-	done := make(chan struct{})
-	var got string
-	var code int
-	go func() {
-		defer close(done)
-		got, _, code = tl.runUntil(context.Background(), func() {
-			select {
-			case <-renewed:
-			default:
-				close(renewed)
-			}
-		}, fmt.Sprintf("lease %s keepalived with TTL(2)\n", id), "lease", "keep-alive", id)
-	}()
-	<-renewed
-	if _, errOut, code := tl.run(context.Background(), "", "lease", "revoke", id); code != 0 {
-		t.Fatal(errOut)
-	}
-	<-done
-	if want := fmt.Sprintf("lease %s expired or revoked.\n", id); !strings.HasSuffix(got, want) || code != exit.Failed {
-		t.Fatalf("exit %d, got %q", code, got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		tl := newTool(t)
+		out, _, _ := tl.run(context.Background(), "", "lease", "grant", "2")
+		id := strings.Fields(out)[1]
+		renewed := make(chan struct{})
+		done := make(chan struct{})
+		var got string
+		var code int
+		go func() {
+			defer close(done)
+			got, _, code = tl.runUntil(context.Background(), func() {
+				select {
+				case <-renewed:
+				default:
+					close(renewed)
+				}
+			}, fmt.Sprintf("lease %s keepalived with TTL(2)\n", id), "lease", "keep-alive", id)
+		}()
+		<-renewed
+		if _, errOut, code := tl.run(context.Background(), "", "lease", "revoke", id); code != 0 {
+			t.Fatal(errOut)
+		}
+		<-done
+		want := fmt.Sprintf("lease %s expired or revoked.\n", id)
+		if !strings.HasSuffix(got, want) || code != exit.Failed {
+			t.Fatalf("exit %d, got %q", code, got)
+		}
+	})
 }
 
 // A snapshot that cannot be finished leaves no file, and one that is saved starts with the file of

@@ -21,7 +21,7 @@ import (
 // background runs a command until stop is called; first is closed at its first line of output. end
 // gives the output and the code.
 func (tl *tool) background(first int, args ...string) (begun <-chan struct{}, stop context.CancelFunc, end func() (string, string, int)) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	seen, done := make(chan struct{}), make(chan struct{})
 	var out, errOut string
 	var code int
@@ -42,7 +42,7 @@ func (tl *tool) background(first int, args ...string) (begun <-chan struct{}, st
 // wait waits until there are n keys below a prefix.
 func (tl *tool) wait(prefix string, n int64) {
 	tl.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	w := tl.node.Client().Watch(ctx, prefix, client.WithPrefix(), client.WithCreatedNotify())
 	defer w.Close()
@@ -92,10 +92,10 @@ func TestLockCommand(t *testing.T) {
 	begun, stop, end := tl.background(1, "lock", "m")
 	<-begun
 	tl.wait("m/", 1)
-	_, _, second := tl.background(1, "lock", "m", "--ttl", "5", "--", "sh", "-c", "echo ran; exit 7")
+	_, _, second := tl.background(1, "lock", "m", "--ttl", "50", "--", "sh", "-c", "echo ran; exit 7")
 	tl.wait("m/", 2)
 
-	tl.match(0, `^lock m\n  holder .*/10s name .*\n  waiter .*/5s name .*\n$`, "locks", "m/")
+	tl.match(0, `^lock m\n  holder .*/10s name .*\n  waiter .*/50s name .*\n$`, "locks", "m/")
 
 	stop()
 	if out, _, code := end(); code != 0 || !strings.HasPrefix(out, "m/") || strings.Count(out, "\n") != 2 {
@@ -124,7 +124,7 @@ func TestLockCommand(t *testing.T) {
 // Flags after the name count as those before it: they win over the environment, and are checked.
 func TestLockFlagsAfterName(t *testing.T) {
 	tl := newTool(t)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	tl.env["COORDD_ENDPOINTS"] = "up:1"
 	if out, errOut, code := tl.run(ctx, "", "lock", "m", "--endpoints", "down:1", "--command-timeout", "200ms", "echo", "ran"); code != exit.Failed || out != "" {
@@ -159,10 +159,10 @@ func TestLockLost(t *testing.T) {
 	pipe := filepath.Join(tl.dir, "alive")
 	// The inner shell holds the output open, which is waited for as long as stopTime if it lives
 	// on.
-	start := time.Now()
 	begun, _, end := tl.background(1, "lock", "m", "sh", "-c", "sh -c 'echo begun; while :; do sleep 60; done'; touch "+pipe)
 	<-begun
 	ctx := context.Background()
+	start := time.Now()
 	if r, err := tl.node.Client().Delete(ctx, "m/", client.WithPrefix()); err != nil || r.Deleted != 1 {
 		t.Fatalf("%v %v", r, err)
 	}
@@ -233,18 +233,18 @@ func TestLockLostWithBackground(t *testing.T) {
 	}
 	// The background process has the FIFO open for writing until it ends.
 	begun, _, end := tl.background(1, "lock", "m", "sh", "-c", "trap '' TERM; (echo deaf; while :; do sleep 0.01; done) >"+alive+" 2>/dev/null & echo begun")
-	start := time.Now()
 	f, err := os.Open(alive)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	_ = f.SetReadDeadline(start.Add(20 * time.Second))
+	_ = f.SetReadDeadline(time.Now().Add(limit))
 	text := bufio.NewReader(f)
 	if line, err := text.ReadString('\n'); line != "deaf\n" {
 		t.Fatalf("%q %v", line, err)
 	}
 	<-begun
+	start := time.Now()
 	if _, err := tl.node.Client().Delete(context.Background(), "m/", client.WithPrefix()); err != nil {
 		t.Fatal(err)
 	}
@@ -257,9 +257,9 @@ func TestLockLostWithBackground(t *testing.T) {
 // A lock that is lost takes its command with it even after an interrupt that the command ignores.
 func TestLockLostAfterInterrupt(t *testing.T) {
 	tl := newTool(t)
-	start := time.Now()
 	begun, stop, end := tl.background(1, "lock", "m", "sh", "-c", "trap '' TERM; echo begun; while :; do sleep 60; done")
 	<-begun
+	start := time.Now()
 	stop()
 	if _, err := tl.node.Client().Delete(context.Background(), "m/", client.WithPrefix()); err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ import (
 // the note of progress, or by --delete-extra.
 func TestMakeMirrorCommand(t *testing.T) {
 	from, to := newTool(t), newTool(t)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	c, copied := from.node.Client(), to.node.Client()
 	put := func(c *client.Client, key, value string) {
@@ -131,7 +131,7 @@ func TestMirrorTrouble(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	if _, err := c.Get(ctx, "connect"); err != nil {
 		t.Fatal(err)

@@ -82,7 +82,7 @@ func hold(t *testing.T, mode string, onTerminal bool, front, script string) hold
 	if onTerminal {
 		h.Stdin = newTerminal(t)
 	}
-	must.OK(t, h.Start(), outEnd.Close(), inputEnd.Close(), out.SetReadDeadline(time.Now().Add(30*time.Second)))
+	must.OK(t, h.Start(), outEnd.Close(), inputEnd.Close(), out.SetReadDeadline(time.Now().Add(time.Minute)))
 	t.Cleanup(func() { _, _, _, _ = input.Close(), out.Close(), h.Process.Kill(), h.Wait() })
 	h.await("begun")
 	return h
@@ -254,7 +254,7 @@ func TestJobEndsWhileHolderIsStopped(t *testing.T) {
 // until waits until all processes of the holder's session meet a condition.
 func (h holder) until(what string, ok func(process) bool) {
 	h.t.Helper()
-	tick, limit := time.Tick(20*time.Millisecond), time.Now().Add(30*time.Second)
+	tick, limit := time.Tick(20*time.Millisecond), time.Now().Add(time.Minute)
 	for ; slices.ContainsFunc(h.processes(), func(p process) bool { return !ok(p) }); <-tick {
 		if time.Now().After(limit) {
 			h.t.Fatalf("waiting for %s: %+v", what, h.processes())

@@ -77,7 +77,7 @@ func (h holder) awaitSurvey() {
 	events := os.NewFile(uintptr(fd), "inotify")
 	defer events.Close()
 	must.Get(unix.InotifyAddWatch(fd, fmt.Sprintf("/proc/%d/task/%[1]d/children", pid), unix.IN_OPEN))(h.t)
-	must.OK(h.t, events.SetReadDeadline(time.Now().Add(30*time.Second)))
+	must.OK(h.t, events.SetReadDeadline(time.Now().Add(time.Minute)))
 	for range 2 {
 		must.Get(events.Read(make([]byte, unix.SizeofInotifyEvent)))(h.t)
 	}

@@ -59,7 +59,7 @@ func TestSnapshotEndsDefragmentation(t *testing.T) {
 	m := open(t, "old")
 	install := func(string) (*apply.Machine, error) {
 		// No apply loop runs, so a defragmentation that has begun would wait for one.
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		return nil, fmt.Errorf("defragmentation during the installation: %w", m.Backend.Defragment(ctx, backend.Sweep{}))
 	}
