@@ -31,8 +31,8 @@ var (
 	ErrNotHeld = errors.New("concurrency: lock is not held")
 	// ErrLost means that the owner key was deleted. In most cases the lease has ended, so callers
 	// get it together with ErrSessionExpired. If the lease still exists, the session can be used
-	// again.
-	ErrLost = errors.New("concurrency: owner key was deleted, so the lock or leadership is lost")
+	// again. [WithLock] returns ErrLost for every way of losing the lock.
+	ErrLost = errors.New("concurrency: the lock or leadership is lost")
 	// ErrJobTimeout means that the run of a job has lasted longer than [WithJobTimeout] allows.
 	ErrJobTimeout = errors.New("the run has exceeded its timeout")
 	// ErrMixedLimits is returned when a semaphore is in use with another limit.

@@ -3,6 +3,7 @@ package concurrency
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
@@ -30,23 +31,49 @@ import (
 // Until then nobody leads. A paused process may not know that another one leads already, so
 // transactions of f should have the condition [Holds], and calls to other systems the [Token].
 func Lead(ctx context.Context, c *client.Client, name, value string, f func(ctx context.Context) error, opts ...SessionOption) error {
-	return hold(ctx, c, f, opts, func(ctx context.Context, s *Session) (*holder, error) {
+	campaign := func(ctx context.Context, s *Session) (*holder, error) {
 		e := NewElection(s, name)
 		return &e.holder, e.Campaign(ctx, value)
-	})
+	}
+	ctx, done := attempt.Track(ctx, c, ErrSessionClosed)
+	defer done()
+	for {
+		lost, err := hold(ctx, c, f, opts, campaign)
+		if lost == nil {
+			return err
+		}
+		if retries.Wait(ctx, 0) != nil {
+			return ended.Cause(ctx, err)
+		}
+	}
 }
 
-// WithLock waits until this process holds the lock with a name, calls f, releases the lock and
-// returns the result of f. If the lock is lost before f returns, WithLock acquires the lock again
-// and calls f again. Everything else is as described for [Lead].
+// WithLock waits until this process holds the lock with a name, calls f once, releases the lock and
+// returns the result of f. Waiting, the context of f and fencing are as described for [Lead].
+//
+// If the lock is lost before f returns, the error wraps [ErrLost], even if f returns nil. All or a part
+// of the work may be done then, so only the caller can decide whether to repeat it.
 //
 // Each call of WithLock starts and ends a session. A program that locks often should keep a
 // [Session] and use a [Mutex].
 func WithLock(ctx context.Context, c *client.Client, name string, f func(ctx context.Context) error, opts ...SessionOption) error {
-	return hold(ctx, c, f, opts, func(ctx context.Context, s *Session) (*holder, error) {
+	ctx, done := attempt.Track(ctx, c, ErrSessionClosed)
+	defer done()
+	lost, err := hold(ctx, c, f, opts, func(ctx context.Context, s *Session) (*holder, error) {
 		m := NewMutex(s, name)
 		return &m.holder, m.Lock(ctx)
 	})
+	if lost == nil {
+		return err
+	}
+	if !errors.Is(lost, ErrLost) {
+		lost = fmt.Errorf("%w: %w", ErrLost, lost)
+	}
+	// If f only repeats why its context has ended, the loss must not look like a cancellation by the caller.
+	if err == nil || err == context.Canceled || errors.Is(lost, err) {
+		return lost
+	}
+	return fmt.Errorf("%w: %w", lost, err)
 }
 
 // fenced returns a context for which Token and Holds describe the owner key.
@@ -60,54 +87,50 @@ func (k *ownerKey) fenced(ctx context.Context) context.Context {
 func Token(ctx context.Context) int64 { return fence.Of(ctx).Token }
 
 // Holds returns the condition that the leadership, lock or shard under which f runs is not lost, for
-// transactions. ctx is as for [Token]; otherwise the condition is always false. A transaction
-// without operations is serializable, so its result may be out of date.
+// transactions. ctx is as for [Token]; otherwise the condition is always false.
 func Holds(ctx context.Context) client.Cmp { return fence.Of(ctx).Holds }
 
 // acquirer waits until a session holds a lock or leads an election.
 type acquirer func(context.Context, *Session) (*holder, error)
 
-// hold calls f while this process holds what acquire acquires, and starts again after a loss.
-func hold(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire acquirer) error {
-	ctx, done := attempt.Track(ctx, c, ErrSessionClosed)
-	defer done()
+// hold calls f at most once, while this process holds what acquire acquires. Until it calls f, it tries again after
+// errors that may pass. If the lock or leadership was lost while f ran, lost is the reason.
+func hold(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire acquirer) (lost, err error) {
+	called := false
+	call := func(held context.Context) error {
+		called = true
+		err := f(held)
+		if cause := context.Cause(held); ctx.Err() == nil {
+			lost = cause
+		}
+		return err
+	}
 	for n := 0; ; n++ {
-		called, again, err := holdOnce(ctx, c, f, opts, acquire)
-		if called && !again {
-			return err
+		err = holdOnce(ctx, c, call, opts, acquire)
+		if called || !mayPass(err) && ctx.Err() == nil {
+			return lost, err
 		}
-		if called {
-			n = 0
-		}
-		if ctx.Err() != nil {
-			return ended.Cause(ctx, err)
-		}
-		if !again {
-			return err
-		}
-		if retries.Wait(ctx, n) != nil {
-			return ended.Cause(ctx, err)
+		if ctx.Err() != nil || retries.Wait(ctx, n) != nil {
+			return nil, ended.Cause(ctx, err)
 		}
 	}
 }
 
-// holdOnce calls f at most once, in a session of its own. It reports whether it has called f, and
-// whether another attempt may have another result.
-func holdOnce(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire acquirer) (called, again bool, err error) {
+// holdOnce makes one attempt of hold, in a session of its own.
+func holdOnce(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire acquirer) error {
 	s, err := NewSession(ctx, c, opts...)
 	if err != nil {
-		return false, mayPass(err), err
+		return err
 	}
 	s.singleUse = true
 	defer attempt.End(ctx, s)
 	h, err := acquire(ctx, s)
 	if err != nil {
-		return false, mayPass(err), err
+		return err
 	}
 	held, done := h.whileHeld(ctx, ErrLost)
 	defer done()
-	err = f(h.current().fenced(held))
-	return true, held.Err() != nil && ctx.Err() == nil, attempt.Interrupted(ctx, err)
+	return attempt.Interrupted(ctx, f(h.current().fenced(held)))
 }
 
 // mayPass reports whether another attempt may succeed after an error.

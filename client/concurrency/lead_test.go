@@ -65,6 +65,36 @@ func TestLead(t *testing.T) {
 	}
 }
 
+// WithLock calls its function once, and reports each way of losing the lock, whatever the function returns.
+func TestWithLockAfterLoss(t *testing.T) {
+	own := errors.New("own error")
+	synctest.Test(t, func(t *testing.T) {
+		n := testnode.Start(t)
+		for _, cut := range []bool{false, true} {
+			for _, result := range []error{nil, context.Canceled, own} {
+				conn := testconn.New(t, n.Conn(), 0, testconn.Faults{})
+				calls := 0
+				err := concurrency.WithLock(testnode.Context(t), fresh(t, conn), "m", func(held context.Context) error {
+					if calls++; calls > 1 {
+						return nil
+					}
+					if cut {
+						conn.Cut()
+					} else {
+						must.Get(n.Client().Delete(t.Context(), "m/", client.WithPrefix()))(t)
+					}
+					<-held.Done()
+					return result
+				}, concurrency.WithTTL(2*time.Second))
+				if calls != 1 || !errors.Is(err, concurrency.ErrLost) || errors.Is(err, context.Canceled) ||
+					errors.Is(err, own) != (result == own) {
+					t.Errorf("cut off: %v, result %v: got %d calls and the error %v", cut, result, calls, err)
+				}
+			}
+		}
+	})
+}
+
 // Lead returns soon after the end of its context, even if no server answers any more.
 func TestLeadEndsWithoutServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -168,14 +198,14 @@ func TestWithLockFaults(t *testing.T) {
 							}
 							return nil
 						})
-						if err != nil {
+						if err != nil && !errors.Is(err, concurrency.ErrLost) {
 							t.Errorf("with lock: %v", err)
 						}
 					}
 				})
 			}
 			wg.Wait()
-			if calls.Load() < 15 {
+			if calls.Load() != 15 {
 				t.Errorf("%d calls of 15", calls.Load())
 			}
 		})

@@ -36,7 +36,7 @@ func (k *ownerKey) exists() client.Cmp { return client.CreateRevision(k.key).Equ
 // lostError returns the error for a key that this session did not delete. In most cases its lease
 // has ended.
 func (k *ownerKey) lostError() error {
-	return fmt.Errorf("%w: %w: key %q", ErrSessionExpired, ErrLost, k.key)
+	return fmt.Errorf("%w: %w: the key %q was deleted", ErrSessionExpired, ErrLost, k.key)
 }
 
 // put sets the value of the key, and reports whether the key existed.

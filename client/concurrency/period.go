@@ -171,7 +171,7 @@ func (j job) lockAndOffer(ctx context.Context, c *client.Client, name string, op
 		return err
 	}
 	for n := 0; ; n++ {
-		_, _, err = holdOnce(ctx, c, offer, opts, acquire)
+		err = holdOnce(ctx, c, offer, opts, acquire)
 		if err == nil || t.ran || !mayPass(err) && ctx.Err() == nil {
 			return t, err
 		}

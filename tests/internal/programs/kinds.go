@@ -102,10 +102,16 @@ func (s *Scenario) contextFence(held context.Context) fence {
 	return nativeFence(s.native, concurrency.Token(held), concurrency.Holds(held))
 }
 
+// withLock asks again after it has lost the lock, because its work may be repeated.
 func withLock(ctx context.Context, p *program) error {
-	return concurrency.WithLock(ctx, p.s.native, p.kind.name, func(held context.Context) error {
-		return p.work(held, p.s.contextFence(held))
-	}, p.s.withTTL())
+	for {
+		err := concurrency.WithLock(ctx, p.s.native, p.kind.name, func(held context.Context) error {
+			return p.work(held, p.s.contextFence(held))
+		}, p.s.withTTL())
+		if !errors.Is(err, concurrency.ErrLost) {
+			return err
+		}
+	}
 }
 
 func lead(ctx context.Context, p *program) error {
