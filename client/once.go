@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/idempotency"
 )
 
 // slots is the source of the ids of writes. The cluster remembers the last write of each slot. So a
@@ -63,7 +64,7 @@ func (s *slots) release(w *write) {
 
 // invokeOnce sends a Put, DeleteRange or Txn until it has a result, if the cluster can keep it from running twice.
 func (c *Client) invokeOnce(ctx context.Context, k call, req, resp any) error {
-	if md, _ := metadata.FromOutgoingContext(ctx); len(md.Get(headers.IdempotencyKey)) > 0 {
+	if len(metadata.ValueFromOutgoingContext(ctx, headers.IdempotencyKey)) > 0 {
 		return c.invoke(ctx, k, req, resp) // the caller repeats it
 	}
 	k.write = c.slots.take()
@@ -151,7 +152,7 @@ func stamping(ctx context.Context, method string, req, resp any, cc *grpc.Client
 			}
 		}
 	}
-	return next(ctx, method, req, resp, cc, opts...)
+	return next(idempotency.Sendable(ctx), method, req, resp, cc, opts...)
 }
 
 // decideOnce returns the decision v after an attempt of a write, changed for what its id allows.

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/idempotency"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
 
@@ -67,7 +68,7 @@ func (p *Proxy) stream(g grpc.ServerStream, serve func(context.Context) error) e
 
 // checkMetadata returns an error if gRPC could not send the metadata of a client to a member.
 func checkMetadata(ctx context.Context) error {
-	for _, key := range []string{protocol.Token, protocol.Authorization, protocol.APIVersion, headers.IdempotencyKey} {
+	for _, key := range []string{protocol.Token, protocol.Authorization, protocol.APIVersion} {
 		for _, v := range metadata.ValueFromIncomingContext(ctx, key) {
 			if strings.ContainsFunc(v, func(r rune) bool { return r < ' ' || r > '~' }) {
 				return status.Errorf(codes.InvalidArgument, "proxy: the metadata %q has other characters than printable ASCII", key)
@@ -216,13 +217,13 @@ func (p *Proxy) outgoing(ctx context.Context, req any) context.Context {
 			out = metadata.AppendToOutgoingContext(out, key, v[0])
 		}
 	}
-	for _, key := range metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey) {
+	for _, key := range idempotency.Received(ctx) {
 		out = metadata.AppendToOutgoingContext(out, headers.IdempotencyKey, key)
 	}
 	if needsLeader(req) || len(metadata.ValueFromIncomingContext(ctx, protocol.RequireLeader)) > 0 {
 		out = metadata.AppendToOutgoingContext(out, protocol.RequireLeader, "true")
 	}
-	return out
+	return idempotency.Sendable(out)
 }
 
 // needsLeader reports whether a member needs a leader to answer a request.

@@ -56,6 +56,7 @@ var layers = []layer{
 	{"internal/base/errcode", 2, "sends the kinds of errors to other programs, and reads them"},
 	{"internal/base/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/secret/credfiles", 2, "writes the file with the secrets, and folders with credentials"},
+	{"internal/base/idempotency", 2, "carries idempotency keys of any bytes in gRPC metadata"},
 	{"internal/base/connshare", 2, "divides the connections of a member among its clients"},
 	{"internal/forming/lineage", 2, "how two clusters are related"},
 	{"internal/operator/doctor", 2, "conclusions from descriptions of a cluster"},
@@ -383,7 +384,7 @@ var only = []edge{
 	},
 	{
 		from: []string{"client"},
-		to:   []string{"api", "pkg", "client", "internal/base/advice", "internal/base/batch", "internal/base/errcode", "internal/base/errtext", "internal/base/keytext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/nettimeout", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
+		to:   []string{"api", "pkg", "client", "internal/base/advice", "internal/base/batch", "internal/base/errcode", "internal/base/errtext", "internal/base/idempotency", "internal/base/keytext", "internal/services/groupkeys", "internal/services/keyspace", "internal/services/period", "internal/base/nettimeout", "internal/base/workdir", "internal/base/protocol", "internal/base/slowness", "internal/base/wakeup", "internal/secret"},
 		why:  "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server",
 	},
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/headers"
+	"github.com/coordd/coordd/internal/base/idempotency"
 	"github.com/coordd/coordd/internal/tables/outcome"
 )
 
@@ -23,7 +24,7 @@ func identified(ctx context.Context) (context.Context, error) {
 	if _, ok := outcome.FromContext(ctx); ok { // a call of the service Calls
 		return ctx, nil
 	}
-	keys := metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey)
+	keys := idempotency.Received(ctx)
 	if len(keys) == 0 {
 		return ctx, nil
 	}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/protocol"
@@ -85,6 +86,7 @@ func New(cfg Config) (*Gateway, error) {
 			}
 			return metadata.Pairs(protocol.FromGateway, "*/*") // makes the member ignore the certificate
 		}),
+		runtime.WithMetadata(idempotencyKeys),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
 			Refuse(w, err)
 		}),
@@ -119,10 +121,25 @@ var passedHeaders = []string{"Traceparent", "Tracestate", "Idempotency-Key"}
 
 // metadataKey returns the key of the metadata that contains the values of an HTTP header.
 func metadataKey(header string) (string, bool) {
+	if slices.Contains(idempotencyHeaders, header) {
+		return "", false
+	}
 	if slices.Contains(passedHeaders, header) {
 		return strings.ToLower(header), true
 	}
 	return strings.CutPrefix(header, runtime.MetadataHeaderPrefix)
+}
+
+// idempotencyHeaders bypass metadataKey, because the mux drops values that are not printable ASCII.
+var idempotencyHeaders = []string{"Idempotency-Key", runtime.MetadataHeaderPrefix + "Idempotency-Key"}
+
+// idempotencyKeys returns the metadata with the idempotency keys of a request.
+func idempotencyKeys(_ context.Context, r *http.Request) metadata.MD {
+	md := metadata.MD{}
+	for _, header := range idempotencyHeaders {
+		md.Append(headers.IdempotencyKey, r.Header.Values(header)...)
+	}
+	return md
 }
 
 // ServeHTTP implements http.Handler.
