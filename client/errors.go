@@ -46,8 +46,8 @@ var (
 	ErrClosed = errors.New("client: closed")
 	// ErrNoEndpoints is returned for an empty list of endpoints.
 	ErrNoEndpoints = errors.New("client: no endpoints given")
-	// ErrLeaseUnconfirmed ends a keeper with [EndWhenUnconfirmed] whose lease could not be renewed
-	// in time. The lease may or may not exist.
+	// ErrLeaseUnconfirmed is the error of a keeper whose lease could not be renewed in time. The lease may or may
+	// not exist.
 	ErrLeaseUnconfirmed = errors.New("client: lease could not be renewed in time and may have expired")
 )
 

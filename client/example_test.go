@@ -211,7 +211,8 @@ func ExampleClient_KeepAlive() {
 		log.Fatal(err)
 	}
 	id := client.LeaseID(lease.ID)
-	keeper := c.KeepAlive(ctx, id, client.EndWhenUnconfirmed(time.Duration(lease.TTL)*time.Second))
+	keeper := c.KeepAlive(ctx, id)
+	defer keeper.Close()
 	if _, err := c.Put(ctx, "/workers/7", "ready", client.WithLease(id)); err != nil {
 		log.Fatal(err)
 	}

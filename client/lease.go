@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -45,6 +46,7 @@ func (c *Client) Grant(ctx context.Context, ttl int64, opts ...GrantOption) (*rp
 	if drawn {
 		req.ID = 1 + rand.Int64N(math.MaxInt64)
 	}
+	sent := time.Now()
 	err := c.invoke(ctx, k, req, resp)
 	if drawn && errors.Is(err, errs.ErrLeaseExist) {
 		// The id is random with 63 bits, so an earlier attempt of this call created the lease and
@@ -52,11 +54,11 @@ func (c *Client) Grant(ctx context.Context, ttl int64, opts ...GrantOption) (*rp
 		if resp, err = c.granted(ctx, req.ID); errors.Is(err, errs.ErrLeaseNotFound) {
 			return c.Grant(ctx, ttl, opts...) // the lease has expired since
 		}
-		return resp, err
 	}
 	if err != nil {
 		return nil, err
 	}
+	c.leases.granted.add(LeaseID(resp.ID), sent, resp.TTL)
 	return resp, nil
 }
 
@@ -128,12 +130,14 @@ func (c *Client) listLeases(ctx context.Context, req *rpcpb.LeaseLeasesRequest) 
 func (c *Client) KeepAliveOnce(ctx context.Context, id LeaseID) (*rpcpb.LeaseKeepAliveResponse, error) {
 	req, resp := &rpcpb.LeaseKeepAliveRequest{ID: int64(id)}, new(rpcpb.LeaseKeepAliveResponse)
 	k := call{method: services.Lease_LeaseKeepAlive_FullMethodName, idempotent: true, stream: renewOnce}
+	sent := time.Now()
 	if err := c.invoke(ctx, k, req, resp); err != nil {
 		return nil, err
 	}
 	if resp.TTL <= 0 {
 		return nil, errs.ErrLeaseNotFound
 	}
+	c.leases.granted.add(id, sent, resp.TTL)
 	return resp, nil
 }
 

@@ -15,6 +15,9 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testconn"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // lessor implements the leases that the members of a network share.
@@ -194,8 +197,7 @@ func TestKeepAliveGone(t *testing.T) {
 	})
 }
 
-// With EndWhenUnconfirmed, a keeper ends no later than the lease. Without it, the keeper waits and
-// continues if the lease still exists.
+// Done is closed no later than the lease may expire. Without EndWhenUnconfirmed, the renewals go on.
 func TestKeepAliveUnconfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, l := leased(t, "a")
@@ -219,14 +221,45 @@ func TestKeepAliveUnconfirmed(t *testing.T) {
 		if late := time.Since(expires); late < 0 || late > 10*time.Millisecond {
 			t.Fatalf("ended %v after the time to live", late)
 		}
-		if patient.Err() != nil {
-			t.Fatalf("the patient keeper ended: %v", patient.Err())
+		if synctest.Wait(); !errors.Is(patient.Err(), client.ErrLeaseUnconfirmed) {
+			t.Fatalf("the patient keeper has the error %v", patient.Err())
 		}
 		n.at("a").up()
 		<-patient.Renewed() // discard an old renewal
 		<-patient.Renewed()
-		if !l.alive(1) || patient.Err() != nil {
-			t.Fatalf("the patient keeper: %v", patient.Err())
+		if !patient.Expires().After(time.Now()) || strict.Expires() != expires {
+			t.Fatalf("the patient keeper expires at %v, and the strict one at %v", patient.Expires(), strict.Expires())
+		}
+		patient.Close()
+		before := l.renewals(1)
+		if <-time.After(time.Hour); l.renewals(1) != before {
+			t.Fatal("the renewals go on after Close")
+		}
+	})
+}
+
+// If no renewal ever succeeds, Done is closed with the lease, or after 5 s if the client does not remember its grant.
+func TestKeepAliveNeverConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := testconn.New(t, testnode.Start(t).Conn(), 0, testconn.Faults{})
+		c := must.Get(client.NewFromConn(conn))(t)
+		defer c.Close()
+		grant := func(ttl int64) client.LeaseID { return client.LeaseID(must.Get(c.Grant(t.Context(), ttl))(t).ID) }
+		forgotten := grant(60)
+		for range 254 {
+			must.Get(c.Grant(t.Context(), 60))(t)
+		}
+		begin := time.Now()
+		short, long := grant(3), grant(60)
+		conn.Cut()
+		keepers := []*client.Keeper{
+			c.KeepAlive(t.Context(), short), c.KeepAlive(t.Context(), forgotten), c.KeepAlive(t.Context(), long),
+		}
+		for i, want := range []time.Duration{3 * time.Second, 5 * time.Second, time.Minute} {
+			<-keepers[i].Done()
+			if got := time.Since(begin).Round(time.Second); got != want || keepers[i].Err() != client.ErrLeaseUnconfirmed {
+				t.Errorf("Done was closed after %v with %v, want %v", got, keepers[i].Err(), want)
+			}
 		}
 	})
 }

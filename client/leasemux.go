@@ -63,6 +63,8 @@ type leaseMux struct {
 	wake chan struct{} // wakes the sender
 	// winner is the rival that becomes the next stream, or nil. It belongs to the goroutine of run.
 	winner *muxStream
+	// granted has a mutex of its own.
+	granted recentGrants
 
 	mu      sync.Mutex
 	closed  bool
@@ -87,7 +89,7 @@ func (m *leaseMux) add(k *Keeper) {
 		k.end(ErrClosed)
 		return
 	}
-	if k.Err() != nil { // its context has ended
+	if k.hasEnded() { // its context has ended
 		return
 	}
 	r := m.leases[int64(k.id)]
@@ -413,7 +415,7 @@ func (m *leaseMux) receive(from *renewalStream, resp *rpcpb.LeaseKeepAliveRespon
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	from.answered = true
-	ttl := time.Duration(min(resp.TTL, maxTTLSeconds)) * time.Second
+	ttl := ttlDuration(resp.TTL)
 	if from.owed != nil {
 		if r := from.owed[resp.ID]; ttl > 0 {
 			for _, k := range r.keepers {
@@ -452,6 +454,11 @@ func (m *leaseMux) receive(from *renewalStream, resp *rpcpb.LeaseKeepAliveRespon
 
 // maxTTLSeconds is the longest time to live in the API. A time.Duration can hold it.
 const maxTTLSeconds = 9_000_000_000
+
+// ttlDuration converts the time to live in a response.
+func ttlDuration(seconds int64) time.Duration {
+	return time.Duration(min(seconds, maxTTLSeconds)) * time.Second
+}
 
 // failed handles the error that ended a stream.
 func (m *leaseMux) failed(e *endpoint, a attempt) {

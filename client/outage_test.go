@@ -130,7 +130,7 @@ func TestOutageIsLogged(t *testing.T) {
 	for name, do := range map[string]func(context.Context, *client.Client){
 		"call":   func(ctx context.Context, c *client.Client) { _, _ = c.Get(ctx, "k") },
 		"watch":  func(ctx context.Context, c *client.Client) { _, _ = c.Watch(ctx, "k").Next(ctx) },
-		"keeper": func(ctx context.Context, c *client.Client) { <-c.KeepAlive(ctx, 1).Done() },
+		"keeper": func(ctx context.Context, c *client.Client) { c.KeepAlive(ctx, 1); <-ctx.Done() },
 		"short calls": func(ctx context.Context, c *client.Client) {
 			for ctx.Err() == nil {
 				short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)

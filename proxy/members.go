@@ -67,6 +67,7 @@ func (p *Proxy) holdKey(ctx context.Context, key, value string) error {
 		return err
 	}
 	k := p.keys.KeepAlive(ctx, id)
+	defer k.Close()
 	<-k.Done()
 	return k.Err()
 }

@@ -270,7 +270,7 @@ func newLeaseKeepAlive(s *settings) *cobra.Command {
 				})
 			}
 			return s.stream(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				return keepAlive(c.KeepAlive(ctx, id), p)
+				return keepAlive(ctx, c, id, p)
 			})
 		},
 	}
@@ -278,9 +278,10 @@ func newLeaseKeepAlive(s *settings) *cobra.Command {
 	return c
 }
 
-// keepAlive prints renewals until the lease ends.
-func keepAlive(k *client.Keeper, p *output.Printer) error {
-	defer k.Close()
+// keepAlive renews a lease and prints the renewals, until a member says that the lease has ended.
+func keepAlive(ctx context.Context, c *client.Client, id client.LeaseID, p *output.Printer) error {
+	k := c.KeepAlive(ctx, id)
+	defer func() { k.Close() }()
 	for {
 		select {
 		case r := <-k.Renewed():
@@ -288,6 +289,13 @@ func keepAlive(k *client.Keeper, p *output.Printer) error {
 				return err
 			}
 		case <-k.Done():
+			if errors.Is(k.Err(), client.ErrLeaseUnconfirmed) {
+				// The lease may survive the outage, and only a new keeper can report its end.
+				old := k
+				k = c.KeepAlive(ctx, id)
+				old.Close()
+				continue
+			}
 			if !errors.Is(k.Err(), errs.ErrLeaseNotFound) || p.Format != "simple" {
 				return k.Err()
 			}
