@@ -491,7 +491,8 @@ func (f *faultyClient) mirror(to *client.Client) {
 	run := func(limit time.Duration) {
 		ctx, cancel := context.WithTimeout(f.ctx, limit)
 		defer cancel()
-		m := mirror.New(f.c, to, mirror.Keys("data/"), mirror.Into("copy/"), mirror.MaxOps(2+f.random.IntN(6)), mirror.Progress(record))
+		m := mirror.New(f.c, to, mirror.Keys("data/"), mirror.Into("copy/"), mirror.MaxOps(2+f.random.IntN(6)), mirror.Progress(record),
+			mirror.DeleteExtra())
 		if err := m.Run(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			f.Errorf("mirror: %v", err)
 		}

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/services/keyspace"
@@ -19,8 +18,7 @@ import (
 var ErrDestinationChanged = errors.New("the destination has changed")
 
 // checkSource returns an error if the source is no longer the one that the mirror follows. A client reconnects without
-// notice, so the mirror calls it between reading data and writing them. For a restored source, it returns
-// ErrCompacted, which starts a comparison.
+// notice, so the mirror calls it between reading data and writing them.
 func (r *run) checkSource(ctx context.Context) error {
 	rev := r.m.rev.Load()
 	var now observation
@@ -34,16 +32,10 @@ func (r *run) checkSource(ctx context.Context) error {
 	seen := r.head
 	r.head = now.head
 	change := cmp.Or(r.source.changeTo(now.identity), namespaceChange(r.source.view(), now.view()))
-	if change == "" {
-		return r.checkHistory(now, seen)
-	}
-	if !r.looksRestored(ctx, r.source, now.identity, rev) {
+	if change != "" {
 		return r.errReplaced(change)
 	}
-	r.warnOfNewSource(change)
-	r.source = now.identity
-	r.m.followed = now.identity
-	return errs.ErrCompacted
+	return r.checkHistory(now, seen)
 }
 
 // checkDestination returns an error if the destination has another namespace than at the first call. It warns

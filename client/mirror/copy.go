@@ -12,6 +12,9 @@ import (
 
 // compare makes the copy equal to the source at one revision, and returns that revision.
 func (r *run) compare(ctx context.Context) (int64, error) {
+	if err := r.checkExtra(ctx); err != nil {
+		return 0, err
+	}
 	r.m.compare.Add(1)
 	r.m.landmark = landmark{}
 	// The copy is not complete until the end. Without this record, a run after a failure would
@@ -57,7 +60,17 @@ func (m *Mirror) warnOfLease(kv *kvpb.KeyValue) {
 	}
 	m.sawLease = true
 	m.warn(fmt.Sprintf("the source has keys with leases, such as %.100q. Their copies have no lease, so they never "+
-		"expire once the mirror stops. To move locks or Kubernetes, use a takeover or a snapshot instead", kv.Key))
+		"expire once the mirror stops. To move Kubernetes, use a takeover or a snapshot instead", kv.Key))
+}
+
+// warnOfLock warns of the first key of a lock or an election that the mirror skips in the source.
+func (m *Mirror) warnOfLock(kv *kvpb.KeyValue) {
+	if !isLockKey(kv) || m.sawLock {
+		return
+	}
+	m.sawLock = true
+	m.warn(fmt.Sprintf("keys that end with the id of their lease, such as %.100q, are not copied. Locks and elections "+
+		"have such keys, and a copy without the lease would block them at the destination", kv.Key))
 }
 
 // expectsExtraKeys reports whether a comparison may delete keys without a warning. A new Mirror cannot tell its first
@@ -101,7 +114,7 @@ func (r *run) differences(source, copied *client.Scan, newest *landmark) iter.Se
 				order = strings.Compare(r.copied(s.Key), string(c.Key))
 			}
 			if order > 0 {
-				if !r.m.keep && !yield(change{key: string(c.Key), remove: true}, nil) {
+				if r.m.extra != keepExtra && !yield(change{key: string(c.Key), remove: true}, nil) {
 					return
 				}
 			} else if order < 0 || string(s.Value) != string(c.Value) {
@@ -127,7 +140,7 @@ func (r *run) differences(source, copied *client.Scan, newest *landmark) iter.Se
 	}
 }
 
-// pull returns the next pair of a side, or nil at the end. It skips progress records on both sides.
+// pull returns the next pair of a side, or nil at the end. It omits the keys that the mirror skips.
 func (r *run) pull(next func() (*kvpb.KeyValue, error, bool), side string, name func([]byte) string) (*kvpb.KeyValue, error) {
 	for {
 		kv, err, ok := next()
@@ -139,6 +152,9 @@ func (r *run) pull(next func() (*kvpb.KeyValue, error, bool), side string, name 
 		}
 		if !r.skips(kv, name(kv.Key)) {
 			return kv, nil
+		}
+		if side == "source" {
+			r.m.warnOfLock(kv)
 		}
 	}
 }
@@ -216,6 +232,7 @@ func (r *run) events(ctx context.Context, rev int64, events []*kvpb.Event) error
 			r.m.landmark.advance(e.Kv, e.Type == kvpb.Event_DELETE)
 			key := r.copied(e.Kv.Key)
 			if r.skips(e.Kv, key) {
+				r.m.warnOfLock(e.Kv)
 				continue
 			}
 			r.m.warnOfLease(e.Kv)

@@ -6,18 +6,20 @@
 //
 // # What is copied
 //
-// A mirror copies keys and values. In the copy, the prefix of [Into] replaces that of [Keys]. The
-// mirror deletes all other keys below the prefix of Into, unless [KeepExtra] is set. Leases are not
-// copied: a key with a lease is deleted from the copy after it was deleted from the source.
-// Revisions are not copied either.
+// A mirror copies keys and values. In the copy, the prefix of [Into] replaces that of [Keys]. Revisions and leases
+// are not copied: a key with a lease is deleted from the copy after it was deleted from the source. A mirror skips
+// the keys of locks and elections on both sides. Such a key ends with a slash and the id of its lease.
+//
+// If the first comparison finds keys below the prefix of Into that the source lacks, Run changes nothing and returns
+// [ErrExtraKeys]. [KeepExtra] keeps such keys, and [DeleteExtra] deletes them. Without [Progress], each new Mirror
+// starts with a first comparison.
 //
 // # How it works
 //
 // A mirror first compares, and then follows. To compare, it reads both sides in the order of keys,
-// the source at one revision, and writes only the differences. So it also deletes keys that were
-// deleted from the source while no mirror was running. Then it follows the source from that
+// the source at one revision, and writes only the differences. Then it follows the source from that
 // revision with a watch. If the source has compacted events that the mirror needs, the mirror
-// compares again.
+// compares again, and deletes the keys that the source lacks.
 //
 // The mirror stores a progress record in the cluster of the copy. Each transaction replaces the
 // record, and requires that the record has not changed since the last transaction. So a transaction
@@ -42,13 +44,11 @@
 //
 // The record names the cluster id, the origin and the namespace of the source, and a landmark: the newest
 // change that the mirror has read. A mirror checks them at its start, before it writes what it has read,
-// and every five seconds. If the source is another one, lacks the landmark, or has gone back to an earlier
+// and every five seconds. If the source was restored or replaced, lacks the landmark, or has gone back to an earlier
 // revision, Run ends with [ErrSourceReplaced] and leaves the copy as it is. So does each later Run, until the
 // old source is back or the record is deleted. Without Progress, a new Mirror knows no earlier source.
 //
-// In two cases, the mirror instead compares, and so copies the new source: if that has compacted the
-// mirror's revision, as after a restore, and if a Run starts with a source of another cluster id.
-// [OnWarning] reports a new cluster id or origin. etcd and its proxy have no origin.
+// etcd and its proxy have no origin, so there a restore that keeps the cluster id can look like a compaction.
 //
 // Records up to release 0.7.0 have neither an origin nor a landmark. A Run then reads both sides, warns if
 // the copy does not match the source at the revision of the record, and follows from there.
@@ -67,7 +67,7 @@
 // Mirror completes the copy. With etcd and its proxy, there is no warning.
 //
 // A new Mirror knows no earlier namespace. If it has Progress or a namespace, and finds no record, it warns
-// before it deletes keys.
+// before DeleteExtra deletes keys.
 //
 // # Atomicity
 //

@@ -16,10 +16,10 @@ import (
 )
 
 // awaitWarning starts a mirror with a record, and checks its first warning.
-func (p *pair) awaitWarning(t *testing.T, part string) {
+func (p *pair) awaitWarning(t *testing.T, part string, opts ...mirror.Option) {
 	t.Helper()
 	warnings := make(chan string, 10)
-	m := p.recorded(p.from.Client(), mirror.OnWarning(func(text string) { warnings <- text }))
+	m := p.recorded(p.from.Client(), append(opts, mirror.OnWarning(func(text string) { warnings <- text }))...)
 	select {
 	case err := <-p.start(t, m):
 		t.Fatalf("the run ended with %v", err)
@@ -103,16 +103,11 @@ func TestEditedCopyIsNoReasonToStop(t *testing.T) {
 	p.equal(t, "s/", "s/")
 }
 
-func TestWarningBeforeCopyIsReplaced(t *testing.T) {
-	for part, record := range map[string]string{
-		`such as "s/extra"`:    "",
-		"restored or replaced": `note={"cluster":1,"revision":99,"source":"s/","copy":"s/"}`,
-	} {
-		p := newPair(t)
-		p.change(t, p.to, "s/extra=1 "+record)
-		p.awaitWarning(t, part)
-		p.equal(t, "s/", "s/")
-	}
+func TestWarningBeforeExtraKeysAreDeleted(t *testing.T) {
+	p := newPair(t)
+	p.put(t, p.to, "s/extra=1")
+	p.awaitWarning(t, `such as "s/extra"`, mirror.DeleteExtra())
+	p.equal(t, "s/", "s/")
 }
 
 func TestOverlapThroughHiddenNamespace(t *testing.T) {

@@ -1,6 +1,8 @@
 package mirror_test
 
 import (
+	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -28,5 +30,30 @@ func TestOneWarningOfLeases(t *testing.T) {
 		if len(warnings) != 1 || !strings.Contains(warnings[0], `leases, such as "s/b"`) {
 			t.Errorf("as events: %v, warnings: %q", asEvents, warnings)
 		}
+	}
+}
+
+// The locks of the source are not copied, and those of the destination are neither extra keys nor deleted.
+func TestLocksAreSkipped(t *testing.T) {
+	p := newPair(t)
+	lock := func(c *client.Client, name string) string {
+		id := must.Get(c.Grant(p.ctx, 3600))(t).ID
+		key := fmt.Sprintf("%s/%x", name, id)
+		must.Get(c.Put(p.ctx, "s/"+key, "", client.WithLease(client.LeaseID(id))))(t)
+		return key
+	}
+	want := map[string]string{lock(p.to.Client(), "own"): ""}
+	var warnings []string
+	m := p.recorded(p.from.Client(), mirror.OnWarning(func(text string) { warnings = append(warnings, text) }))
+	for _, step := range []string{"compared", "followed"} {
+		lock(p.from.Client(), step)
+		p.put(t, p.from, "s/data="+step)
+		p.run(t, m, "s/data", "s/data")
+		if want["data"] = step; !maps.Equal(p.read(t, p.to, "s/"), want) {
+			t.Errorf("the copy has %v, want %v", p.read(t, p.to, "s/"), want)
+		}
+	}
+	if len(warnings) != 1 || !strings.Contains(warnings[0], `such as "s/compared/`) {
+		t.Errorf("warnings: %q", warnings)
 	}
 }

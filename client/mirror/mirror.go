@@ -48,10 +48,6 @@ func MaxOps(n int) Option { return func(m *Mirror) { m.maxOps = max(n, 2) } }
 // be complete up to the revision before. A progress record overrides this option.
 func From(rev int64) Option { return func(m *Mirror) { m.begin = rev } }
 
-// KeepExtra makes a comparison keep those keys of the copy that the source does not have. Deletes
-// that the mirror did not receive as events are then missing in the copy. OnMissed reports them.
-func KeepExtra() Option { return func(m *Mirror) { m.keep = true } }
-
 // OnMissed sets a function that is called when deletes may be missing in the copy because of
 // KeepExtra. since is the revision of the source after which they may have happened, or 0 if it is
 // not known. Run calls f when it has to compare although a copy exists. It knows that a copy exists
@@ -59,8 +55,8 @@ func KeepExtra() Option { return func(m *Mirror) { m.keep = true } }
 func OnMissed(f func(since int64)) Option { return func(m *Mirror) { m.missed = f } }
 
 // OnWarning sets a function that Run calls if the source or the destination may not be the intended one, but nothing
-// proves that. Run also calls it for the first key that it copies without its lease, and continues in both cases. The
-// text is for people.
+// proves that. Run also calls it for the first key that it copies without its lease, and for the first key of a lock
+// that it skips. Run continues in each case. The text is for people.
 func OnWarning(f func(text string)) Option { return func(m *Mirror) { m.warn = f } }
 
 // Stats are the counters of a mirror.
@@ -81,7 +77,7 @@ type Mirror struct {
 	key      string
 	maxOps   int
 	begin    int64
-	keep     bool
+	extra    extraPolicy
 	missed   func(since int64)
 	warn     func(text string)
 
@@ -95,6 +91,10 @@ type Mirror struct {
 	destination *keyspace.View
 	// sawLease reports whether the mirror has warned of a key with a lease. Only Run uses it.
 	sawLease bool
+	// sawLock reports whether the mirror has warned of the key of a lock. Only Run uses it.
+	sawLock bool
+	// ownsCopy reports whether comparisons may delete the keys that only the destination has. Only Run uses it.
+	ownsCopy bool
 
 	running atomic.Bool
 	rev     atomic.Int64
@@ -130,7 +130,7 @@ func (m *Mirror) Stats() Stats {
 }
 
 // Run copies until ctx ends or an error occurs that does not go away. It returns the cause of ctx,
-// ErrSuperseded, ErrSourceReplaced, ErrDestinationChanged, or an error of the source or the copy.
+// ErrSuperseded, ErrSourceReplaced, ErrDestinationChanged, ErrExtraKeys, or an error of the source or the copy.
 // After that, Run may be called again and continues.
 func (m *Mirror) Run(ctx context.Context) error {
 	if m.running.Swap(true) {
@@ -203,7 +203,7 @@ func (r *run) all(ctx context.Context) error {
 	r.m.rev.Store(rev)
 	for failures := 0; ; {
 		if rev == 0 {
-			if r.copyExists && r.m.keep {
+			if r.copyExists && r.m.extra == keepExtra {
 				r.m.missed(r.m.rev.Load())
 			}
 			rev, err = r.compare(ctx)

@@ -116,7 +116,7 @@ func TestMirror(t *testing.T) {
 	p.put(t, p.to, "dst/b=2", "dst/c=too much", "dsty=stays", "dst.=stays")
 	before, err := p.to.Client().Get(p.ctx, "dst/b")
 	must.OK(t, err)
-	m := mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("src/"), mirror.Into("dst/"))
+	m := mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("src/"), mirror.Into("dst/"), mirror.DeleteExtra())
 	ctx, cancel := context.WithCancel(p.ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
@@ -164,7 +164,11 @@ func TestResume(t *testing.T) {
 			t.Run(fmt.Sprintf("note %q compacted %v", key, compacted), func(t *testing.T) {
 				p := newPair(t)
 				mirrored := func() *mirror.Mirror {
-					return mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("src/"), mirror.Into("dst/"), mirror.Progress(key))
+					opts := []mirror.Option{mirror.Keys("src/"), mirror.Into("dst/"), mirror.Progress(key)}
+					if key == "" { // nothing shows that the keys of the copy are from an earlier mirror
+						opts = append(opts, mirror.DeleteExtra())
+					}
+					return mirror.New(p.from.Client(), p.to.Client(), opts...)
 				}
 				equal := func(m *mirror.Mirror) {
 					t.Helper()
@@ -437,7 +441,7 @@ func TestCompactedWhileComparing(t *testing.T) {
 			must.OK(t, err)
 			defer c.Close() // always returns nil
 			clients[side] = c
-			m := mirror.New(clients["source"], clients["copy"], mirror.Keys("s/"))
+			m := mirror.New(clients["source"], clients["copy"], mirror.Keys("s/"), mirror.DeleteExtra())
 			p.run(t, m, "s/", "s/")
 			if n := m.Stats().Compared; n != 3 {
 				t.Errorf("compared %d times, want 3", n)
@@ -544,7 +548,7 @@ func TestBecomesEqual(t *testing.T) {
 	p := newPair(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		m := func() *mirror.Mirror {
-			opts := []mirror.Option{mirror.Keys("s/"), mirror.Into("d/")}
+			opts := []mirror.Option{mirror.Keys("s/"), mirror.Into("d/"), mirror.DeleteExtra()}
 			if rapid.Bool().Draw(rt, "without record") {
 				opts = append(opts, mirror.WithoutRecord())
 			}

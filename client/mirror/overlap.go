@@ -77,7 +77,7 @@ func (r *run) probe(ctx context.Context, o overlap) error {
 // surrounds handles a copy that may surround its source. With KeepExtra that is permitted, as with etcdctl. It is
 // harmless until a key repeats the prefix: without a/, the key a/a/x would overwrite a/x.
 func (r *run) surrounds(ctx context.Context, o overlap) error {
-	if !r.m.keep {
+	if r.m.extra != keepExtra {
 		return r.probe(ctx, o)
 	}
 	r.around = append(r.around, o)

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/protocol"
 )
 
 // progress is the progress record. Each transaction replaces it, and requires that it has not
@@ -24,6 +25,9 @@ type progress struct {
 	Revision int64 `json:"revision"`
 	// Landmark is missing in temporary records, and in those up to 0.7.0.
 	Landmark landmark `json:"landmark,omitzero"`
+	// Shared means that the copy may have keys of other programs; it is the opposite of Mirror.ownsCopy. Temporary
+	// records omit it.
+	Shared bool `json:"shared,omitempty"`
 	// Source and Copy are the prefixes.
 	Source string `json:"source"`
 	Copy   string `json:"copy"`
@@ -58,11 +62,15 @@ func (r *run) temporaryKey(ctx context.Context) (string, error) {
 	return key, err
 }
 
-// skips reports whether a pair is the progress record of this mirror, or a temporary key of any. copied
-// is the key of its copy.
+// skips reports whether a pair is the progress record of this mirror, a temporary key of any, or the key of a
+// lock. copied is the key of its copy.
 func (r *run) skips(kv *kvpb.KeyValue, copied string) bool {
-	return copied == r.key || isTemporary(copied) || isTemporary(string(kv.Key)) || r.isOwnRecord(kv)
+	return copied == r.key || isTemporary(copied) || isTemporary(string(kv.Key)) || r.isOwnRecord(kv) || isLockKey(kv)
 }
+
+// isLockKey reports whether a pair belongs to the queue of a lock or an election. The event of a deletion has no lease,
+// so it is applied, and removes a copy that an older mirror has made.
+func isLockKey(kv *kvpb.KeyValue) bool { return protocol.IsOwnerKey(kv.Key, kv.Lease) }
 
 // isOwnRecord reports whether a pair is the progress record of this mirror. If the source contains the record,
 // copying it would change it again, without end. The name alone does not decide: a namespace changes the start of
@@ -89,6 +97,9 @@ func (r *run) resume(ctx context.Context) (int64, error) {
 	}
 	for {
 		rev, err := r.read(ctx)
+		if err == nil && rev == 0 {
+			err = r.checkExtra(ctx) // before the record changes
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -124,6 +135,7 @@ func (r *run) read(ctx context.Context) (int64, error) {
 			return 0, nil
 		}
 		r.copyExists = true
+		r.m.ownsCopy = !n.Shared
 		return r.continuation(ctx, n, found.Header.Revision)
 	}
 	if r.m.followed.Cluster != 0 {
@@ -148,6 +160,7 @@ func (r *run) record(rev int64) string {
 	next := progress{identity: r.source, Revision: rev, Source: r.m.source, Copy: *r.m.copy, Run: r.id, Write: r.writes}
 	if r.m.key != "" {
 		next.Landmark = r.m.landmark
+		next.Shared = !r.m.ownsCopy
 	}
 	b, err := json.Marshal(next)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/coordd/coordd/internal/services/keyspace"
 )
 
-// ErrSourceReplaced ends a Run if the source began empty, is in another namespace, or has returned to old files. The
-// copy may then have the only remaining data, so the mirror leaves it as it is. A rebuild or a restore of the source
-// does not end a Run: the mirror overwrites the copy.
+// ErrSourceReplaced ends a Run if the source has become another cluster, as after a restore or a rebuild, is in another
+// namespace, or has returned to old files. The copy may then have the only remaining data, so the mirror leaves it as
+// it is.
 var ErrSourceReplaced = errors.New("mirror: the source was replaced, or has lost data")
 
 // checkInterval is the time between two checks of the source. A watch does not notice that its source was replaced: it
@@ -47,7 +47,7 @@ func (a identity) changeTo(b identity) string {
 	case a.Cluster != b.Cluster:
 		return fmt.Sprintf("its cluster id is %x, but was %x", b.Cluster, a.Cluster)
 	case a.Origin != "" && b.Origin != "" && a.Origin != b.Origin:
-		return "it is another cluster with the same id"
+		return "it was restored or rebuilt, or is another cluster with the same id"
 	case a.Origin == "" && len(a.Namespace) == 0:
 		// Older records and etcd's proxy omit the namespace.
 		return ""
@@ -104,11 +104,7 @@ func (r *run) checkHistory(now observation, seen int64) error {
 // record was current when the cluster of the copy was at copyRev.
 func (r *run) continuation(ctx context.Context, earlier progress, copyRev int64) (int64, error) {
 	if change := earlier.changeTo(r.source); change != "" {
-		if earlier.Cluster == r.source.Cluster && !r.looksRestored(ctx, earlier.identity, r.source, earlier.Revision) {
-			return 0, r.errReplaced(change)
-		}
-		r.warnOfNewSource(change)
-		return 0, nil
+		return 0, r.errReplaced(change)
 	}
 	// Only a run that still follows the source changes the record again. Checking each of its records would take so
 	// long that this run could never replace one.
@@ -120,21 +116,6 @@ func (r *run) continuation(ctx context.Context, earlier progress, copyRev int64)
 	}
 	r.m.landmark = earlier.Landmark
 	return earlier.Revision, nil
-}
-
-// warnOfNewSource reports that the mirror is about to copy another source than before.
-func (r *run) warnOfNewSource(change string) {
-	r.m.warn("the source was restored or replaced: " + change + ". The mirror now overwrites the copy with its keys")
-}
-
-// looksRestored reports whether a new source has the namespace of the earlier one, and has compacted its revision rev.
-// Each restore and recovery does that, and the mirror then compares as after any compaction.
-func (r *run) looksRestored(ctx context.Context, earlier, now identity, rev int64) bool {
-	if namespaceChange(earlier.view(), now.view()) != "" {
-		return false
-	}
-	_, err := r.m.from.Get(ctx, r.m.source+"\x00", client.WithCountOnly(), client.WithRev(max(rev, 1)))
-	return errors.Is(err, errs.ErrCompacted)
 }
 
 // checkRecord returns an error if the revision of a record provably is not one of the current source. It warns if

@@ -107,7 +107,7 @@ func TestSourceRebuiltBetweenRuns(t *testing.T) {
 			t.Fatalf("past the old revision: got %v, and the copy %v", err, got)
 		}
 		p.del(t, p.to, "note")
-		p.run(t, p.recorded(p.from.Client()), "s/", "s/")
+		p.run(t, p.recorded(p.from.Client(), mirror.DeleteExtra()), "s/", "s/")
 	}
 }
 
@@ -170,20 +170,25 @@ func TestSourceRestoredDuringRun(t *testing.T) {
 	p.put(t, p.from, "s/a=old", "s/b=old")
 	conn := new(switching)
 	conn.Store(p.from)
-	p.start(t, p.recorded(clientOf(t, conn)))
+	ended := p.start(t, p.recorded(clientOf(t, conn)))
 	p.equal(t, "s/", "s/")
 	p.from = p.restoredTwin(t)
 	must.OK(t, conn.Swap(p.from).Close())
-	p.equal(t, "s/", "s/")
+	for _, err := range []error{<-ended, p.recorded(p.from.Client()).Run(p.ctx)} {
+		if got := p.read(t, p.to, "s/"); !errors.Is(err, mirror.ErrSourceReplaced) || got["a"] != "old" || got["b"] != "old" {
+			t.Errorf("got %v, and the copy %v", err, got)
+		}
+	}
 }
 
-func TestNewSourceIsCompared(t *testing.T) {
-	p := &pair{testnode.Context(t), twin(t), twin(t)}
-	p.put(t, p.from, "s/a=old", "s/b=old")
-	p.put(t, p.to, `note={"cluster":1,"revision":99,"source":"s/","copy":"s/"}`)
-	p.run(t, p.recorded(p.from.Client()), "s/", "s/")
-	p.from = p.restoredTwin(t)
-	p.run(t, p.recorded(p.from.Client()), "s/", "s/")
+func TestSourceWithAnotherID(t *testing.T) {
+	p := newPair(t)
+	p.put(t, p.from, "s/a=other")
+	p.put(t, p.to, "s/a=old", `note={"cluster":1,"revision":1,"source":"s/","copy":"s/"}`)
+	err := p.recorded(p.from.Client(), mirror.DeleteExtra()).Run(p.ctx)
+	if got := p.read(t, p.to, "s/"); !errors.Is(err, mirror.ErrSourceReplaced) || got["a"] != "old" {
+		t.Errorf("got %v, and the copy %v", err, got)
+	}
 }
 
 func TestOverlapThroughNamespaces(t *testing.T) {

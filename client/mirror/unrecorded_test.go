@@ -19,7 +19,7 @@ func TestWithoutRecord(t *testing.T) {
 	defer w.Close()
 	for range 2 {
 		ctx, cancel := context.WithCancel(p.ctx)
-		m := mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("s/"), mirror.WithoutRecord(), mirror.MaxOps(2))
+		m := mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("s/"), mirror.WithoutRecord(), mirror.MaxOps(2), mirror.DeleteExtra())
 		ended := make(chan error, 1)
 		go func() { ended <- m.Run(ctx) }()
 		p.put(t, p.from, "s/a=1", "s/b=1")

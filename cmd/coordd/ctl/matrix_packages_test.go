@@ -191,7 +191,7 @@ func mirrorIn(x *cell) {
 	from := x.otherCluster()
 	must.Get(from.Put(x.ctx, "source/a", "1"))(x)
 	x.seed("app/extra=1")
-	running := x.spawn(mirror.New(from, x.c, mirror.Keys("source/"), mirror.Into("app/")).Run)
+	running := x.spawn(mirror.New(from, x.c, mirror.Keys("source/"), mirror.Into("app/"), mirror.DeleteExtra()).Run)
 	must.Get(from.Put(x.ctx, "source/b", "2"))(x)
 	elapse(moment)
 	x.wantError(running.stop(), context.Canceled)

@@ -53,10 +53,10 @@ A run starts by comparing both clusters. Keys that only exist in the destination
 With --progress-key, the next run instead continues where this one ended, including deletions. If the source has compacted
 that history, the run compares both clusters, and prints a message if deletions may be missing.
 
-If the source begins empty, has another namespace, or returns to old files, the run ends and leaves the copy as it is.
+Keys that end with the id of their lease, as those of locks and elections do, are skipped on both sides.
+
+If the source is restored, rebuilt or replaced, or returns to old files, the run ends and leaves the copy as it is.
 With --progress-key, later runs also end, until you delete that key. Without it, the next run copies the new source.
-A rebuilt or restored source is compared, as after a compaction, and so is one with another cluster id at the start of a
-run. That overwrites newer values in the copy, so if you may need them, stop the mirror before "coordd rebuild".
 If the namespace of the destination changes, the run prints a message, and waits until the old one is back.
 
 Without --progress-key, the destination gets only copied keys. If it does not answer a request, it also gets a temporary key
@@ -196,8 +196,7 @@ func (f *mirrorFlags) missedText(since int64) string {
 		step += " and without --rev"
 	}
 	if since == 0 {
-		return "Keys that the source does not have may still be in the copy: the source was replaced, " +
-			"or a comparison was interrupted. " + step + "."
+		return "Keys that the source does not have may still be in the copy: a comparison was interrupted. " + step + "."
 	}
 	return fmt.Sprintf("Keys deleted at the source after revision %d may still be in the copy: the source has compacted that history. %s.", since, step)
 }
@@ -252,10 +251,10 @@ func (f *mirrorFlags) options() []mirror.Option {
 	case f.destPrefix != "":
 		opts = append(opts, mirror.Into(f.destPrefix))
 	}
-	if !f.deleteExtra {
-		opts = append(opts, mirror.KeepExtra())
+	if f.deleteExtra {
+		return append(opts, mirror.DeleteExtra())
 	}
-	return opts
+	return append(opts, mirror.KeepExtra())
 }
 
 // destinationFlags changes the flags in the advice for a connection to those of the destination.
