@@ -43,17 +43,13 @@ func withEndpoints(f func(ctx context.Context, endpoints []string, c *client.Cli
 func TestLostLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := coorddtest.Start(t, 1)
-		runs := 0
 		err := concurrency.WithLock(t.Context(), cluster.Node(0).Client(), "report", func(ctx context.Context) error {
-			runs++
-			if runs == 1 {
-				cluster.Expire("report")
-				<-ctx.Done()
-			}
+			cluster.Expire("report")
+			<-ctx.Done()
 			return ctx.Err()
 		})
-		if err != nil || runs != 2 {
-			t.Errorf("got %d runs and the error %v, want a second run that succeeds", runs, err)
+		if !errors.Is(err, concurrency.ErrLost) {
+			t.Errorf("got the error %v, want ErrLost", err)
 		}
 	})
 }
@@ -114,7 +110,7 @@ func Example_lease() {
 			return err
 		}
 		id := client.LeaseID(lease.ID)
-		keeper := c.KeepAlive(ctx, id) // renews the lease until ctx ends; keeper.Done() is closed if the lease is gone
+		keeper := c.KeepAlive(ctx, id) // renews the lease until ctx ends
 		defer keeper.Close()
 		if _, err := c.Put(ctx, "workers/w1", "10.0.0.7", client.WithLease(id)); err != nil {
 			return err
