@@ -90,8 +90,7 @@ class Caller:
 
     def check_open(self) -> None:
         """Raises Closed if the caller must not be used."""
-        if self.inherited:
-            raise Closed("this object belongs to the parent process: create it again after the fork")
+        self.engine.process.check()
         if self.closed:
             raise Closed("the client is closed")
 

@@ -17,8 +17,9 @@ also fill the default executor, block its event loop, or cancel all tasks. Four 
    close. That works in any state and any number of times, and nothing cancels it. If an exception prevents even that
    request, the engine notices that the with statement has ended (_guard), and closes the resource itself.
 
-4. Each process has its own Core. In a forked child, the parent's core sends nothing, and has no thread. Views move to
-   the child's core (_follow).
+4. Each process has its own Core. In a forked child, the parent's core neither sends nor receives. Views move to the
+   child's core (_follow). The threads of gevent survive a fork, so in the child the engine's thread ends, and so does
+   each wait of a caller (_waits).
 """
 
 from collections.abc import Callable

@@ -9,7 +9,6 @@ and its rules for cancellation differ between versions of Python.
 
 import contextlib
 import functools
-import os
 import selectors
 import socket
 import threading
@@ -21,7 +20,7 @@ from . import _clock
 from ._errors import Closed, Error
 from ._log import Worker, log
 from ._net import Socket
-from ._waits import FOREVER, Flag, Job, Selector, Wait, engine_threads, start_once, this_thread
+from ._waits import FOREVER, Flag, Job, Process, Selector, Wait, engine_threads, start_once, this_thread
 
 T = TypeVar("T")
 
@@ -72,9 +71,9 @@ class Engine:
         self.used = False
         self.closed = False
         self.task: Task[Any] | None = None
+        self.process = Process()
         self._on_tick = on_tick
         self._tick = 0.0
-        self._pid = os.getpid()
         self._running = threading.Lock()
         self._thread: int | None = None
         # Each entry belongs to a call, a task or a lease, so those bound the length.
@@ -86,7 +85,7 @@ class Engine:
     @property
     def inherited(self) -> bool:
         """Reports whether this is a copy in a forked child, where it does nothing."""
-        return os.getpid() != self._pid
+        return self.process.forked
 
     def current(self) -> bool:
         """Reports whether this is the engine's thread."""
@@ -222,12 +221,12 @@ class Engine:
                 self._thread = None
                 self._running.release()
             # Whoever has submitted something meanwhile has started no thread.
-            if not self._inbox or not self._running.acquire(blocking=False):
+            if self.inherited or not self._inbox or not self._running.acquire(blocking=False):
                 return
 
     def _loop(self) -> None:
         busy = _clock.now()
-        while True:
+        while not self.inherited:
             self._work()
             if self._deadlines or self._inbox:
                 busy = _clock.now()
@@ -249,8 +248,11 @@ class Engine:
         """Waits for descriptors, and runs the tasks whose wait has ended."""
         first = min(self._deadlines.values(), default=FOREVER)
         timeout = 0 if self._inbox else min(first - _clock.now(), TICK)
+        selected = self._selector.select(timeout)
+        if self.inherited:
+            return
         ready = []
-        for key, _ in self._selector.select(timeout):
+        for key, _ in selected:
             if key.data:
                 ready.append(key.data)
             elif self._bell:

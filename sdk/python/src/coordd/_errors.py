@@ -17,7 +17,7 @@ class UnknownOutcome(Error):
 
 
 class Closed(Error):
-    """The object is closed, or belongs to the parent of this forked process."""
+    """The object is closed, or the object or the call belongs to the parent of this forked process."""
 
 
 class CompareFailed(Error):

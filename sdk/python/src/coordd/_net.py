@@ -16,7 +16,7 @@ from typing import Any
 
 from . import _clock
 from ._errors import Distrusted, Failure, Misfit, NotSent
-from ._waits import Flag, NoThread, Wait, start_once
+from ._waits import Flag, NoThread, Process, Wait, start_once
 
 _CHUNK = 1 << 16
 
@@ -109,11 +109,14 @@ def _is_address(family: int, name: str) -> bool:
 
 
 class Connection:
-    """A stream of bytes with one user at a time. A cancelled read or write loses no bytes."""
+    """A stream of bytes with one user at a time. A cancelled read or write loses no bytes.
+
+    A forked child shares the socket, so there a read or a write raises Closed.
+    """
 
     def __init__(self, sock: Socket) -> None:
         self._socket = sock
-        self._pid = os.getpid()
+        self._process = Process()
         self._tls: ssl.SSLObject | None = None
         self._unsent = memoryview(b"")
         self._ended = False
@@ -163,7 +166,7 @@ class Connection:
     def close(self) -> None:
         """Ends the connection, even if a forked child has a copy. In that child, it only closes the copy."""
         try:
-            if os.getpid() == self._pid:
+            if not self._process.forked:
                 self._socket.shutdown(socket.SHUT_RDWR)
         except OSError as error:
             if error.errno is None:
@@ -212,6 +215,7 @@ class Connection:
         self._unsent = memoryview(bytes(self._unsent) + data)
         deadline = _clock.now() + timeout
         while self._unsent:
+            self._process.check()
             try:
                 self._unsent = self._unsent[self._socket.send(self._unsent, _NO_SIGPIPE) :]
                 deadline = _clock.now() + timeout
@@ -228,6 +232,7 @@ class Connection:
 
     def _receive(self) -> bool:
         """Reads from the socket, and reports whether it had bytes or has ended."""
+        self._process.check()
         try:
             data = self._socket.recv(_CHUNK)
         except BlockingIOError:

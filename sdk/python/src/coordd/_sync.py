@@ -63,9 +63,7 @@ class Held(BaseHeld):
     @property
     def lost(self) -> threading.Event:
         """An event that is set when the work must stop, because the lock is lost or released."""
-        if self._tenure.caller.inherited:
-            self._lost = Flag()
-        if self._tenure.loss():
+        if not self._lost.is_set() and self._tenure.loss():
             self._lost.set()
         return self._lost
 
@@ -275,7 +273,9 @@ class Client(BaseClient[Lock], _Closing):
     """A client of one cluster, for any number of threads.
 
     A thread of the client renews the leases, and keeps the views current. A forked child can use the client and its
-    views, but none of the parent's locks, watches and registrations. The child neither renews nor releases them.
+    views, but none of the parent's locks, watches and registrations. The child neither renews nor releases them, and
+    calls no on_lost for them. Under gevent, a call that was waiting at the fork continues in the parent, and raises
+    Closed in the child.
     """
 
     def get(self, key: Data, *, revision: int = 0) -> Entry | None:

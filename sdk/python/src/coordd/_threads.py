@@ -33,6 +33,7 @@ def run(core: Core, job: Job[T]) -> T:
     except BaseException:
         core.engine.abandon(task)
         raise
+    core.engine.process.check()
     return task.result()
 
 

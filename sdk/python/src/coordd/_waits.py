@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar, cast
 
 from . import _clock
+from ._errors import Closed
 
 T = TypeVar("T")
 
@@ -33,16 +34,37 @@ Selector: type[selectors.BaseSelector] = getattr(selectors, "PollSelector", sele
 _SLICE = 0.5
 
 
+class Process:
+    """The process that has created this object."""
+
+    def __init__(self) -> None:
+        self._pid = os.getpid()
+
+    @property
+    def forked(self) -> bool:
+        """Reports whether the caller runs in a forked child of the process."""
+        return os.getpid() != self._pid
+
+    def check(self) -> None:
+        """Raises Closed in a forked child of the process."""
+        if self.forked:
+            raise Closed("this object or call belongs to the parent process: create it again after the fork")
+
+
 class Flag(threading.Event):
-    """An event for threads and coroutines. An interrupted wait of its base class can block set forever."""
+    """An event for threads and coroutines. An interrupted wait of its base class can block set forever.
+
+    For the threads of a forked child, the flag is set, because whoever would set it works only in the parent.
+    """
 
     def __init__(self) -> None:
         self._flag = False
+        self._process = Process()
         # The method set calls these functions. They must not block, and must tolerate further calls.
         self.listeners: dict[Callable[[], object], None] = {}
 
     def is_set(self) -> bool:
-        return self._flag
+        return self._flag or self._process.forked
 
     def set(self) -> None:
         self._flag = True
@@ -63,12 +85,12 @@ class Flag(threading.Event):
 
         try:
             self.listeners[open_gate] = None
-            while not self._flag and (left := deadline - _clock.now()) > 0:
+            while not self.is_set() and (left := deadline - _clock.now()) > 0:
                 if gate.acquire(timeout=min(left, _SLICE)):
                     return True
         finally:
             self.listeners.pop(open_gate, None)
-        return self._flag
+        return self.is_set()
 
     async def until(self, deadline: float = FOREVER) -> bool:
         """Waits in a coroutine, and reports whether the flag is set."""
@@ -107,6 +129,7 @@ def in_engine() -> bool:
 def block(job: Job[T]) -> T:
     """Runs a coroutine to its end on this thread, unless that would stop the renewals of an engine."""
     try:
+        process = Process()
         if in_engine():
             raise RuntimeError("a finalizer cannot wait on the client's thread: make this call outside of __del__")
         while True:
@@ -120,6 +143,7 @@ def block(job: Job[T]) -> T:
                 selector.select(min(timeout, _SLICE))
             else:
                 time.sleep(timeout)
+            process.check()
     except StopIteration as end:
         return cast(T, end.value)
     finally:
