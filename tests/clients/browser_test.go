@@ -146,6 +146,27 @@ func (b *tab) clickInRow(name, text string) {
 	b.until(`(e => e && (e.click(), true))(all("tr button").find((e) => e.closest("tr").cells[0].textContent === %s && (e.ariaLabel ?? e.textContent).includes(%s)))`, name, text)
 }
 
+// mouse clicks the first element of a selector that contains a text with real events. The second click of a double
+// click has the number 2.
+func (b *tab) mouse(selector, text string, number int64) {
+	b.t.Helper()
+	b.until("(e => e && (e.scrollIntoView(), window.box = e.getBoundingClientRect()))(find(%s, %s))", selector, text)
+	b.do(chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
+		at, err := chromedp.Run(ctx, chromedp.Evaluate[[2]float64]("[box.x + box.width/2, box.y + box.height/2]"))
+		if err != nil {
+			return err
+		}
+		event := input.DispatchMouseEventParams{X: at[0], Y: at[1], Button: "left", ClickCount: number}
+		event.Type = "mousePressed"
+		if _, err = chromedp.Call(ctx, input.DispatchMouseEvent, event); err != nil {
+			return err
+		}
+		event.Type = "mouseReleased"
+		_, err = chromedp.Call(ctx, input.DispatchMouseEvent, event)
+		return err
+	}))
+}
+
 // fill replaces the text of a field.
 func (b *tab) fill(selector, text string) {
 	b.t.Helper()

@@ -54,6 +54,20 @@ func consoleLocks(s *store, b *tab) {
 	b.submit("Cancel")
 }
 
+// A filter without matches says nothing about the whole list.
+func consoleFilters(_ *store, b *tab) {
+	for page, texts := range map[string]struct{ want, wrong string }{
+		"locks":    {"No lock or election in this list begins with absent/", "Nobody holds a lock"},
+		"services": {"No job or group in this list begins with absent/", "No jobs or groups"},
+		"users":    {"No user matches", "No roles."},
+	} {
+		b.open(page)
+		b.fill("[type=search]", "absent/")
+		b.see("main", texts.want)
+		b.lack("main", texts.wrong)
+	}
+}
+
 func consoleLeases(s *store, b *tab) {
 	id := s.lease(3600)
 	for i := range 5 {

@@ -83,9 +83,16 @@ func consoleFrozenMembers(t *testing.T, browser context.Context) {
 	alone.see(".detail", "Not live")
 	alone.until("window.ended") // behind a load balancer, another member could confirm the page
 	alone.screenshot("cut-off-key")
-	for _, page := range []string{"locks", "leases", "users"} {
+	for _, page := range []string{"locks", "leases", "users", "services"} {
 		alone.open(page)
 		alone.see("main."+page+" .outdated", "out of date")
+	}
+	late := newTab(t, browser, s.console+"#/keys") // has never had a session
+	for _, b := range []*tab{alone, late} {
+		for _, page := range []string{"keys", "locks", "leases", "users", "activity", "services"} {
+			b.open(page)
+			b.see("main."+page+" .no-quorum", c.Members[0].Name+" sees no leader with a quorum")
+		}
 	}
 	alone.open("overview")
 	alone.see(".verdict", "Unavailable", c.Members[0].Name+" sees no leader")
@@ -96,8 +103,8 @@ func consoleFrozenMembers(t *testing.T, browser context.Context) {
 	c.Members[1].Resume()
 	frozen.see(".verdict", "Healthy")
 	alone.see(".detail", "blue", "Live")
-	for _, b := range []*tab{frozen, alone, activity} {
-		b.lack(".outdated", "")
+	for _, b := range []*tab{frozen, alone, activity, late} {
+		b.lack(".outdated, .no-quorum", "")
 	}
 }
 

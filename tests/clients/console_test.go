@@ -27,7 +27,8 @@ func TestConsole(t *testing.T) {
 		{"refused session", consoleRefusedSession}, {"back", consoleBack}, {"long history", consoleLongHistory},
 		{"undo", consoleUndo}, {"undo many", consoleUndoMany}, {"undo locks", consoleUndoLocks}, {"activity", consoleActivity},
 		{"kubernetes", consoleKubernetes}, {"phone", consolePhone}, {"quotas", consoleQuotas},
-		{"whole names", consoleWholeNames},
+		{"whole names", consoleWholeNames}, {"conflicts", consoleConflicts}, {"ended lease", consoleEndedLease},
+		{"new key", consoleNewKey}, {"filters", consoleFilters},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(&store{t, s.Client, s.console}, newTab(t, browser, s.console)) })
 	}

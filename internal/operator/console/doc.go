@@ -8,10 +8,12 @@
 //
 // The page never shows old data as current ones. It polls the route session, which needs a quorum, and is
 // marked as out of date while that fails or is overdue. The overview and the activity need no quorum, and
-// are marked by their own polls. Every request of the page has a time limit, because a member may be frozen.
+// are marked by their own polls. While the session is missing or out of date, each page also polls the route overview,
+// and says so if the member has no quorum. Every request of the page has a time limit, because a member may be frozen.
 //
 // The tab keeps the token until it is closed, and the password only in memory. An edit keeps the key's lease, and
-// asks again if the key has changed meanwhile. An undo of one revision can have about 500,000 keys.
+// a new key has none. If the key has changed meanwhile, or the lease has ended, the form shows that, and writes only
+// after the user has checked a box. An undo of one revision can have about 500,000 keys.
 //
 // The page names the fields of common kinds of Kubernetes, and the metadata of all. Other fields have their protobuf
 // numbers. Any key that ends with a slash and its lease's id counts as an election, and so do service records.

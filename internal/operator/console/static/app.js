@@ -7,7 +7,7 @@ import { APIError, call, events, logIn, logOut, loginName } from "./api.js";
 import { Keys } from "./keys.js";
 import { Leases } from "./leases.js";
 import { Locks } from "./locks.js";
-import { Overview } from "./overview.js";
+import { NoQuorum, Overview } from "./overview.js";
 import { Services } from "./services.js";
 import { nameLabel, toBytes } from "./text.js";
 import { Dialog, Icon, Outdated, href, html, useLoad } from "./ui.js";
@@ -113,6 +113,7 @@ function App() {
       </footer>
     </aside>
     <main tabindex="-1" class=${page.path}>
+      ${page.component !== Overview && (!session || pulse.outdated) && html`<${NoQuorum} />`}
       ${!page.noQuorum && html`<${Outdated} of=${pulse} />`}
       <${page.component} key=${user} session=${session} outdated=${pulse.outdated} params=${params} />
     </main>

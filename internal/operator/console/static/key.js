@@ -167,47 +167,54 @@ function History({ name, now, chosen, revert }) {
     ${list.data?.cut && html`<${TooOld} />`}`;
 }
 
+/** Keeps its form from being submitted until the user has checked it. @param {{children: string}} props */
+const Consent = ({ children }) => html`<label class="check consent"><input type="checkbox" required />${children}</label>`;
+
 /**
- * Returns a function that writes a key unless it has another version than base. After such a conflict, base
- * is the other version, which the form must show before the user tries again. If the lease has ended, leaseless
- * is set, and the next try leaves out that lease.
- * @param {Version | null} seen @param {() => void} wrote
+ * Returns save, which writes a key unless it has another version than base. After such a conflict, base is the other
+ * version. If the lease has ended, leaseless is set, and the next try leaves out that lease.
+ * The form must show base, and consents, which has a new check box for each of these obstacles.
+ * @param {Bytes} key @param {Version | null} seen @param {(base: Version | null) => string} leaseFor @param {() => void} wrote
  */
-function useWrite(seen, wrote) {
-  const [conflict, setConflict] = useState(/** @type {{key: Bytes, base: Version | null} | null} */ (null));
-  const [ended, setEnded] = useState("");
-  /** @param {Bytes} key @param {(base: Version | null) => {value: Bytes, lease: string} | null} next */
-  async function save(key, next) {
-    const base = conflict?.key === key ? conflict.base : seen;
-    const version = next(base);
+function useWrite(key, seen, leaseFor, wrote) {
+  const [other, setOther] = useState(/** @type {{key: Bytes, version: Version | null} | null} */ (null));
+  const [ended, setEnded] = useState(/** @type {string | null} */ (null));
+  const conflict = other?.key === key, base = conflict ? other.version : seen;
+  const lease = leaseFor(base), leaseless = lease === ended;
+  /** @param {Bytes | null} value null deletes the key */
+  async function save(value) {
     try {
-      await write({ key, seen: base, next: version && version.lease === ended ? { ...version, lease: "" } : version });
+      await write({ key, seen: base, next: value === null ? null : { value, lease: leaseless ? "" : lease } });
     } catch (error) {
-      if (error instanceof Conflict) setConflict({ key, base: error.current });
-      if (error instanceof LeaseEnded) setEnded(version?.lease ?? "");
+      if (error instanceof Conflict) setOther({ key, version: error.current });
+      if (error instanceof LeaseEnded) setEnded(lease);
       throw error;
     } finally {
       wrote();
     }
   }
-  return { save, conflict, leaseless: Boolean(ended) };
+  const consents = html`
+    ${conflict && html`<${Consent} key=${`revision ${base?.revision}`}>${base ? `Discard the value of revision ${base.revision}` : "Continue although the key was deleted"}<//>`}
+    ${leaseless && html`<${Consent} key=${`lease ${lease}`}>Keep the key until somebody deletes it<//>`}`;
+  return { save, base, conflict, leaseless, consents };
 }
 
 /** Asks before it deletes a key, or writes an old version. @param {{name: Bytes, seen: Version | null, next: Version | null, wrote: () => void, close: () => void}} props */
 function Replace({ name, seen, next, wrote, close }) {
-  const { save, conflict, leaseless } = useWrite(seen, wrote);
-  const submit = () => save(name, () => next), now = conflict ? conflict.base : seen;
+  const { save, base, conflict, leaseless, consents } = useWrite(name, seen, () => next?.lease ?? "", wrote);
+  const submit = () => save(next ? next.value : null);
   return html`
-    <${Dialog} title=${next ? `Revert to revision ${next.revision}` : "Delete this key"} kind="wide" danger=${!next || Boolean(conflict)}
+    <${Dialog} title=${next ? `Revert to revision ${next.revision}` : "Delete this key"} kind="wide" danger=${!next || conflict}
       action=${(next ? "Revert" : "Delete") + (leaseless ? " without the lease" : conflict ? " anyway" : "")} submit=${submit} close=${close}>
       <p class="name">${label(name)}</p>
-      ${!next && isOwnerKey(name, now) && html`
+      ${!next && isOwnerKey(name, base) && html`
         <p class="notice warn" role="alert"><${Icon} name="warning" /><span>
           <b>This key holds the lock or election “${label(name.slice(0, name.lastIndexOf("/")))}”, or waits for it.</b> If
           you delete the key of a holder, the next waiter starts at once, while that holder may still be working.
           Stop its process first.
         </span></p>`}
-      <${Difference} before=${now} after=${next} />
+      <${Difference} before=${base} after=${next} />
+      ${consents}
     <//>`;
 }
 
@@ -215,11 +222,13 @@ function Replace({ name, seen, next, wrote, close }) {
 const editable = (value) => isText(value) && !value.includes("\r");
 
 /**
- * Edits the key name, or a new key in folder. The key keeps its lease.
+ * Edits the key name, or a new key in folder. An edited key keeps its lease. A new key has none, even if it replaces a key.
  * @param {{name?: Bytes, folder?: Bytes, seen: Version | null, wrote: () => void, close: () => void}} props
  */
 export function Editor({ name, folder = "", seen, wrote, close }) {
-  const { save, conflict, leaseless } = useWrite(seen, wrote);
+  const [typed, setTyped] = useState(() => escaped(folder));
+  const key = name ?? unescaped(typed);
+  const { save, base, conflict, leaseless, consents } = useWrite(key, seen, (now) => (seen ? (now ?? seen).lease : ""), wrote);
   /** @param {Bytes} value @param {boolean} hex */
   const draftOf = (value, hex) => (hex || !editable(value) ? { hex: true, text: hexLines(value, false).join("\n") } : { hex: false, text: toText(value) ?? "" });
   const [first] = useState(() => draftOf(seen?.value ?? "", false));
@@ -236,10 +245,9 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
       setProblem(/** @type {Error} */ (error).message);
     }
   }
-  /** @param {Record<string, string>} fields @param {() => void} release */
-  async function submit(fields, release) {
-    const key = name ?? unescaped(fields.key);
-    await save(key, (base) => ({ value: value(), lease: (base ?? seen)?.lease ?? "" })).catch((error) => {
+  /** @param {unknown} _fields @param {() => void} release */
+  async function submit(_fields, release) {
+    await save(value()).catch((error) => {
       throw error instanceof Conflict && !seen && error.current ? new Error("This key already exists. Nothing was written.") : error;
     });
     release();
@@ -247,11 +255,12 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
   }
   const wasJSON = useMemo(() => indented(seen?.value ?? "") !== null, []);
   return html`
-    <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" danger=${Boolean(conflict)}
+    <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" danger=${conflict}
       action=${leaseless ? "Save without the lease" : !conflict ? "Save" : seen ? "Overwrite that change" : "Overwrite that key"}
       guard=${draft.text !== first.text && "Your changes of the value are not saved."} submit=${submit} close=${close}>
       ${name ? html`<p class="name">${label(name)}</p>` : html`
-        <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} defaultValue=${escaped(folder)} /></label>`}
+        <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} value=${typed}
+          onInput=${(/** @type {{currentTarget: HTMLInputElement}} */ e) => setTyped(e.currentTarget.value)} /></label>`}
       <div class="toolbar">
         <label for="value">Value</label>
         <span class="spacer"></span>
@@ -261,6 +270,9 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
       <textarea id="value" rows=${conflict ? 6 : 12} autofocus=${Boolean(name)} spellcheck=${false} value=${draft.text}
         onInput=${(/** @type {{currentTarget: HTMLTextAreaElement}} */ e) => setDraft({ hex: draft.hex, text: e.currentTarget.value })}></textarea>
       ${problem && html`<${Notice}>${problem}<//>`}
-      ${conflict && html`<h3>${seen ? "The other change" : "Its value"}</h3><${Difference} before=${seen} after=${conflict.base} />`}
+      ${conflict && html`<h3>${seen ? "The other change" : "Its value"}</h3><${Difference} before=${seen} after=${base} />`}
+      ${conflict && base?.lease && !leaseless && html`<${Notice}>The key has the lease <${LeaseLink} id=${base.lease} />. ${
+        seen ? "Your value keeps that lease, and is deleted when it ends." : "Your key gets no lease, and stays until it is deleted."}<//>`}
+      ${consents}
     <//>`;
 }

@@ -55,7 +55,7 @@ function LeaseList() {
     ${partial && html`<${Notice}>This page shows only your own leases, and those of keys that your roles permit you to read.<//>`}
     <${Progress} of=${list} />
     ${list.data && !searching && items.length === 0 && html`
-      <div class="card"><${Empty} icon="lease" title="No leases">To try one, run <code>coordd lease grant 60</code>.<//></div>`}
+      <div class="card"><${Empty} icon="lease" title=${partial ? "No leases that you may see" : "No leases"}>To try one, run <code>coordd lease grant 60</code>.<//></div>`}
     ${items.length > 0 && html`
       <section class="card">
         <header><h2>${total > items.length ? `First ${number(items.length)} of ` : ""}${count(total || items.length, "lease")}</h2></header>

@@ -3,7 +3,7 @@
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { label, moment, nameLabel, number, unescaped } from "./text.js";
-import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
+import { Empty, Failure, Icon, LeaseLink, More, NoMatch, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
 
 /**
  * @typedef {{name?: string, lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, guard?: boolean,
@@ -30,10 +30,10 @@ export function Locks() {
     <header><h1>Locks and elections</h1><${Search} label="Names that begin with" value=${typed} onInput=${setTyped} /></header>
     ${list.data?.partial && html`<${Notice}>This page shows only the queues that your roles permit you to read.<//>`}
     <${Progress} of=${list.error || !list.data ? list : queues} />
-    ${list.data && !list.data.searching && names.length === 0 && html`
-      <div class="card"><${Empty} icon="lock" title="Nobody holds a lock">
+    ${list.data && !list.data.searching && names.length === 0 && (prefix ? html`<${NoMatch} what="lock or election" prefix=${prefix} />` : html`
+      <div class="card"><${Empty} icon="lock" title=${list.data.partial ? "No locks that you may read" : "Nobody holds a lock"}>
         To try one, run <code>coordd lock jobs/nightly sleep 60</code> in two terminals. See also <a href=${href("services")}>Jobs and shards</a>.
-      <//></div>`}
+      <//></div>`)}
     ${queues.data?.map((queue) => html`<${QueueView} key=${queue.name} queue=${queue} />`)}
     <${More} list=${list} />`;
 }

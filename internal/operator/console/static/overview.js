@@ -5,7 +5,7 @@ import { call } from "./api.js";
 import { Plot, keep } from "./plot.js";
 import { Quotas } from "./quotas.js";
 import { count, duration, moment, number, size } from "./text.js";
-import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./ui.js";
+import { Bar, Command, Icon, Outdated, Progress, clock, href, html, useLoad } from "./ui.js";
 
 /** @import { Series } from "./plot.js" */
 /** @import { Quota } from "./quotas.js" */
@@ -95,6 +95,16 @@ export function Overview() {
       </div>
       <${Findings} findings=${findings.filter((f) => !isProblem(f))} title="Advice" />
       ${restricted && html`<p class="muted">Users with the role root also see the calls of clients, and findings about settings and certificates.</p>`}`}`;
+}
+
+/** Says on another page that the member has no quorum, if that is so. */
+export function NoQuorum() {
+  const { data, outdated } = useLoad("", (signal) => /** @type {Promise<State>} */ (call("overview", {}, signal)), { every: 2000 });
+  return data?.summary.condition === "unavailable" && !outdated && html`
+    <p class="notice bad no-quorum" role="alert"><${Icon} name="warning" /><span>
+      <b>No quorum.</b> ${data.summary.seen_by} sees no leader with a quorum, so it can neither read nor write.
+      The <a href=${href("overview")}>overview</a> shows the cause and the next step.
+    </span></p>`;
 }
 
 /** These findings have a load of their own, because it needs a quorum and reads the names of all keys. @param {{endpoint: string}} props */

@@ -3,7 +3,7 @@
 import { useState } from "./lib/hooks.js";
 import { call, mayWrite } from "./api.js";
 import { count, duration, label, moment, nameLabel, number, toBytes, unescaped, valueText } from "./text.js";
-import { Dialog, Empty, Icon, LeaseLink, Notice, Progress, Search, href, html, useLoad, useSettled } from "./ui.js";
+import { Dialog, Empty, Icon, LeaseLink, NoMatch, Notice, Progress, Search, href, html, useLoad, useSettled } from "./ui.js";
 
 /**
  * These types are those of services.go and of package servicelist.
@@ -29,10 +29,10 @@ export function Services({ session }) {
     ${cut && html`<${Notice}>Not all jobs and groups were examined: ${cut}. Type the beginning of a name.<//>`}
     ${more > 0 && html`<${Notice}>${number(more)} more are not shown. Those with problems come first. Type the beginning of a name.<//>`}
     <${Progress} of=${list} />
-    ${list.data && !jobs && !groups && !cut && html`
-      <div class="card"><${Empty} icon="services" title="No jobs or groups">
+    ${list.data && !jobs && !groups && !cut && (prefix ? html`<${NoMatch} what="job or group" prefix=${prefix} />` : html`
+      <div class="card"><${Empty} icon="services" title=${partial ? "No jobs or groups that you may read" : "No jobs or groups"}>
         To try a job, run <code>coordd lock --once-per 1h jobs/hourly date</code>.
-      <//></div>`}
+      <//></div>`)}
     ${jobs && html`
       <section class="card jobs">
         <header><h2><${Icon} name="lease" />Periodic jobs</h2></header>

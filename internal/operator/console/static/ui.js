@@ -211,6 +211,10 @@ export const Progress = ({ of }) =>
 /** @param {{icon: keyof typeof icons, title: string, children?: ComponentChildren}} props */
 export const Empty = ({ icon, title, children }) => html`<div class="empty"><${Icon} name=${icon} /><h3>${title}</h3><p>${children}</p></div>`;
 
+/** Takes the place of a list that a filter has left empty. @param {{what: string, prefix: Bytes}} props */
+export const NoMatch = ({ what, prefix }) => html`
+  <div class="card"><${Empty} icon="search" title="No match">No ${what} in this list begins with <span class="name">${label(prefix)}</span>.<//></div>`;
+
 /** Shows that something takes a while, and the part that is done if that is known. @param {{text: string, done?: number}} props */
 export const Working = ({ text, done }) => html`
   <p class="loading time-left" role="status">${text}${done !== undefined && html`<${Bar} part=${done} />${Math.floor(100 * done)} %`}</p>`;
@@ -305,10 +309,12 @@ export function Dialog({ title, action, cancel = "Cancel", danger, kind = "", gu
   }
   /** @param {KeyboardEvent & {currentTarget: HTMLFormElement}} event */
   const onKeyDown = (event) => event.key === "Enter" && !event.repeat && (event.ctrlKey || event.metaKey) && event.currentTarget.requestSubmit();
+  // The first click of a double click can open or change the form. The second must not submit it, or check a box.
+  const onClick = (/** @type {MouseEvent} */ event) => event.detail > 1 && event.preventDefault();
   const onClose = () => dialog.current?.isConnected && (close && !guard ? close() : dialog.current.showModal());
   return html`
     <dialog ref=${dialog} class=${kind} aria-label=${title} onClose=${onClose}>
-      <form onSubmit=${onSubmit} onKeyDown=${onKeyDown}>
+      <form onSubmit=${onSubmit} onKeyDown=${onKeyDown} onClick=${onClick}>
         <h2>${title}</h2>
         ${children}
         <${Failure} error=${state.error} />

@@ -27,6 +27,7 @@ async function load(session, text, limit, signal) {
   const orDeleted = (/** @type {Error} */ error) => (/not found/.test(error.message) ? {} : Promise.reject(error));
   return {
     allRoles: [...new Set([...roles, "root"])],
+    filtered: text !== "",
     more: Math.max(userNames.length, roleNames.length) > limit,
     users: await Promise.all(userNames.slice(0, limit).map(async (name) =>
       ({ name, roles: /** @type {string[]} */ ((await ask("user/get", { name }).catch(orDeleted)).roles ?? []) }))),
@@ -57,8 +58,8 @@ export function Users({ session }) {
     ${session?.root && !session.readOnly && session.byCertificate && html`<${NeedsLogin} what="change users and roles" />`}
     <${Progress} of=${all} />
     ${all.data && html`
-      <${UserTable} users=${all.data.users} allRoles=${all.data.allRoles} ask=${ask} />
-      <${RoleTable} roles=${all.data.roles} ask=${ask} />
+      <${UserTable} users=${all.data.users} allRoles=${all.data.allRoles} filtered=${all.data.filtered} ask=${ask} />
+      <${RoleTable} roles=${all.data.roles} filtered=${all.data.filtered} ask=${ask} />
       ${all.data.more && html`<div class="more"><button onClick=${() => setLimit(limit + step)}>Show more</button></div>`}`}
     ${form}`;
 }
@@ -79,14 +80,14 @@ function passwordOf(fields) {
 /** @param {{label: string, onClick: () => void}} props */
 const Remove = ({ label, onClick }) => html`<button class="remove" aria-label=${label} title=${label} onClick=${onClick}><${Icon} name="close" /></button>`;
 
-/** @param {{users: {name: string, roles: string[]}[], allRoles: string[], ask: Ask | null}} props */
-function UserTable({ users, allRoles, ask }) {
+/** @param {{users: {name: string, roles: string[]}[], allRoles: string[], filtered: boolean, ask: Ask | null}} props */
+function UserTable({ users, allRoles, filtered, ask }) {
   const add = ask?.("New user", "Add", html`${nameField()}${passwordFields(false)}<p class="muted">Without a password, the user needs a client certificate.</p>`,
     "user/add", (f) => ({ name: f.name, password: passwordOf(f), options: { no_password: f.password === "" } }));
   return html`
     <section class="card" aria-label="Users">
       <header><h2>Users</h2>${add && html`<button onClick=${add}><${Icon} name="plus" />New user</button>`}</header>
-      ${users.length === 0 ? html`<p class="hint">No users.</p>` : html`
+      ${users.length === 0 ? html`<p class="hint">${filtered ? "No user matches the search." : "No users."}</p>` : html`
         <table>
           <thead><tr><th>Name</th><th>Roles</th><th></th></tr></thead>
           <tbody>${users.map(({ name, roles }) => {
@@ -126,8 +127,8 @@ function PermittedKeys({ of }) {
 
 const accessNames = { READ: "Read", WRITE: "Write", READWRITE: "Read and write" };
 
-/** @param {{roles: {name: string, permissions: Permission[]}[], ask: Ask | null}} props */
-function RoleTable({ roles, ask }) {
+/** @param {{roles: {name: string, permissions: Permission[]}[], filtered: boolean, ask: Ask | null}} props */
+function RoleTable({ roles, filtered, ask }) {
   const add = ask?.("New role", "Add", nameField(), "role/add", (f) => ({ name: f.name }));
   const fields = () => html`
     <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} /></label>
@@ -138,7 +139,7 @@ function RoleTable({ roles, ask }) {
   return html`
     <section class="card" aria-label="Roles">
       <header><h2>Roles</h2>${add && html`<button onClick=${add}><${Icon} name="plus" />New role</button>`}</header>
-      ${roles.length === 0 ? html`<p class="hint">No roles.</p>` : html`
+      ${roles.length === 0 ? html`<p class="hint">${filtered ? "No role matches the search." : "No roles."}</p>` : html`
         <table>
           <thead><tr><th>Name</th><th>Permissions</th><th></th></tr></thead>
           <tbody>${roles.map(({ name, permissions }) => html`
