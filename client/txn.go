@@ -87,7 +87,8 @@ func addTxn(req *rpcpb.TxnRequest, conditions []Cmp, then, otherwise []Op) {
 
 // txnCall returns the call for a transaction.
 func txnCall(req *rpcpb.TxnRequest) call {
-	k := call{method: services.KV_Txn_FullMethodName, idempotent: req.ReadOnly(), local: true}
+	k := call{method: services.KV_Txn_FullMethodName, idempotent: req.ReadOnly()}
+	k.local = len(req.Success)+len(req.Failure) > 0
 	for _, branch := range [][]*rpcpb.RequestOp{req.Success, req.Failure} {
 		for _, op := range branch {
 			k.local = k.local && op.GetRequestRange().GetSerializable()

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	txncheck "github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/internal/base/idempotency"
 	"github.com/coordd/coordd/internal/base/protocol"
 )
@@ -235,7 +236,7 @@ func needsLeader(req any) bool {
 		*rpcpb.LeaseTimeToLiveRequest, *lockpb.LockRequest, *electionpb.CampaignRequest:
 		return true
 	case *rpcpb.TxnRequest:
-		return !r.ReadOnly() // a read may be serializable
+		return !txncheck.Serializable(r)
 	}
 	return false
 }

@@ -202,6 +202,21 @@ func TestReadAfterWrite(t *testing.T) {
 	}
 }
 
+// The proxy must leave a member without a leader, unless the client has asked for stale data.
+func TestWhichTransactionsRequireLeader(t *testing.T) {
+	read := func(serializable bool) *rpcpb.TxnRequest {
+		r := &rpcpb.RangeRequest{Key: []byte("k"), Serializable: serializable}
+		return &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{{Request: &rpcpb.RequestOp_RequestRange{RequestRange: r}}}}
+	}
+	fence := &rpcpb.TxnRequest{Compare: []*rpcpb.Compare{{Key: []byte("k")}}}
+	nested := &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{{Request: &rpcpb.RequestOp_RequestTxn{RequestTxn: fence}}}}
+	for txn, want := range map[*rpcpb.TxnRequest]bool{fence: true, nested: true, read(false): true, read(true): false} {
+		if got := needsLeader(txn); got != want {
+			t.Errorf("%v: got %t, want %t", txn, got, want)
+		}
+	}
+}
+
 // compactingConn is a connection to a cluster that compacts its history directly after each read.
 type compactingConn struct {
 	grpc.ClientConnInterface

@@ -142,7 +142,7 @@ func (k *Keys) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest) (*r
 }
 
 // Txn runs a transaction. One that only reads does not go through the log. This member answers it,
-// after a linearizable wait unless all reads are serializable.
+// after a linearizable wait unless it is [check.Serializable].
 //
 // If ctx contains a budget share, the memory of the response is taken from it. If there is not
 // enough memory, a writing transaction is refused with an error of package budget. If the response

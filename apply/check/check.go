@@ -128,9 +128,9 @@ func ReadOnly(r *rpcpb.TxnRequest) bool {
 }
 
 // Serializable reports whether a read-only transaction may be answered from this member's state
-// alone. That is so if every read in both branches is serializable, or if there are no operations.
+// alone. The client asks for that with at least one read, and only serializable reads in both branches.
 func Serializable(r *rpcpb.TxnRequest) bool {
-	return everyOp(r, func(op *rpcpb.RequestOp) bool {
+	return len(r.GetSuccess())+len(r.GetFailure()) > 0 && everyOp(r, func(op *rpcpb.RequestOp) bool {
 		read := op.GetRequestRange()
 		return read != nil && read.GetSerializable()
 	})

@@ -202,7 +202,10 @@ func TestReadOnlyAndSerializable(t *testing.T) {
 		r                      *rpcpb.TxnRequest
 		readOnly, serializable bool
 	}{
-		{"only compares", &rpcpb.TxnRequest{Compare: []*rpcpb.Compare{{Key: []byte("a")}}}, true, true},
+		{"only compares", &rpcpb.TxnRequest{Compare: []*rpcpb.Compare{{Key: []byte("a")}}}, true, false},
+		{"empty", &rpcpb.TxnRequest{}, true, false},
+		{"nested without operations", &rpcpb.TxnRequest{Success: ops(txn(nil, nil))}, false, false},
+		{"a serializable read in one branch", &rpcpb.TxnRequest{Failure: ops(get("b", true))}, true, true},
 		{"serializable reads", &rpcpb.TxnRequest{Success: ops(get("a", true)), Failure: ops(get("b", true))}, true, true},
 		{"one linearizable read", &rpcpb.TxnRequest{Success: ops(get("a", true)), Failure: ops(get("b", false))}, true, false},
 		{"a put in the other branch", &rpcpb.TxnRequest{Success: ops(get("a", true)), Failure: ops(put("b"))}, false, false},

@@ -95,6 +95,8 @@ func TestCutOffRefusesByCaller(t *testing.T) {
 		}
 		wantText(t, get(false), errs.NotReady+health.CutOff.Reason())
 		wantText(t, get(true), "")
+		_, err = services.NewKVClient(conn).Txn(etcd, &rpcpb.TxnRequest{}, plainType)
+		wantText(t, err, errs.NotSent)
 		wantText(t, putOver(with(t, protocol.RequireLeader, "true"), conn), errs.ErrNoLeader.Error())
 		wantText(t, putOver(other, conn), "")
 
