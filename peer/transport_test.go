@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/advice"
@@ -266,9 +267,30 @@ func TestAdmit(t *testing.T) {
 		c.Admit = func(from uint64) error { return fmt.Errorf("member %x was removed", from) }
 	})
 	a.knows(b)
-	_, err := a.tr.LeaseKeepAlive(t.Context(), 2, &peerpb.LeaseKeepAliveRequest{})
+	_, err := a.tr.HashKV(t.Context(), 2, &rpcpb.HashKVRequest{})
 	if status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "member 1 was removed") {
 		t.Errorf("%v", err)
+	}
+	wantForwardingRefused(t, a, 2, "member 1 was removed")
+}
+
+// The leader's address may belong to a member of another cluster by now.
+func TestForwardingToOtherCluster(t *testing.T) {
+	a := newEnd(t, 1, "")
+	a.knows(newEnd(t, 2, "", func(c *Config) { c.ClusterID++ }))
+	wantForwardingRefused(t, a, 2, "of cluster")
+}
+
+// wantForwardingRefused checks that the calls for clients fail in a way that sends the clients to another member.
+func wantForwardingRefused(t *testing.T, e *end, to uint64, reason string) {
+	t.Helper()
+	_, renewal := e.tr.LeaseKeepAlive(t.Context(), to, &peerpb.LeaseKeepAliveRequest{})
+	_, question := e.tr.LeaseTimeToLive(t.Context(), to, &rpcpb.LeaseTimeToLiveRequest{})
+	_, promotion := e.tr.Promote(t.Context(), to, &peerpb.PromoteRequest{})
+	for _, err := range []error{renewal, question, promotion} {
+		if !errs.IsRefusal(err) || !strings.Contains(err.Error(), reason) {
+			t.Errorf("got %v, want a refusal with %q", err, reason)
+		}
 	}
 }
 

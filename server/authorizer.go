@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"errors"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
@@ -30,7 +32,7 @@ func (a *authorizer) Users() *auth.State { return a.data.Users() }
 
 // Allow returns nil if check does for the published users and the caller of ctx. This member may not
 // have applied the latest changes of users. So before Allow returns an error, it calls check again
-// after a linearizable wait.
+// after a linearizable wait. If that wait fails, as at a removed member, the call is refused instead of denied.
 func (a *authorizer) Allow(ctx context.Context, check func(st *auth.State, c auth.Caller) error) error {
 	st := a.Users()
 	if !st.Enabled {
@@ -38,10 +40,15 @@ func (a *authorizer) Allow(ctx context.Context, check func(st *auth.State, c aut
 	}
 	c := auth.FromContext(ctx)
 	err := check(st, c)
-	if err == nil || a.leader() == 0 || a.wait(ctx) != nil {
+	switch {
+	case err == nil || a.leader() == 0:
 		return err
+	case a.wait(ctx) == nil:
+		return check(a.Users(), c)
+	case errors.Is(err, errs.ErrPermissionDenied):
+		return errs.Refusal("its leader does not confirm that it knows the latest permissions: use another member")
 	}
-	return check(a.Users(), c)
+	return err
 }
 
 // MayRead returns nil if the caller may read all keys of a range of the API.
