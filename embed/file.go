@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -114,7 +115,11 @@ func (l *loader) decode(data []byte) error {
 		return cmp.Or(checkKindOfFile(data),
 			errors.New(`it does not consist of lines such as name: value, with a space after the colon`))
 	}
-	if err := cmp.Or(l.checkDropped(data), l.checkNumbers(data, tree)); err != nil {
+	var source written
+	if err := yamlv2.Unmarshal(data, &source); err != nil {
+		return err
+	}
+	if err := cmp.Or(l.checkDropped(data), l.checkNumbers("", source, tree)); err != nil {
 		return err
 	}
 	if len(tree) == 0 {
@@ -163,24 +168,48 @@ func withSyntaxAdvice(err error, data []byte) error {
 	return err
 }
 
-// checkNumbers returns an error if YAML changes a text because it looks like a number, such as the name 010.
-func (l *loader) checkNumbers(data []byte, tree map[string]any) error {
-	var written map[string]string
-	_ = yamlv2.Unmarshal(data, &written) // fails for blocks and lists, but decodes all other values
-	for _, key := range slices.Sorted(maps.Keys(written)) {
-		n, isNumber := tree[key].(json.Number)
-		s := byKey(l.all, strings.ToLower(key))
-		if isNumber && s != nil && s.value.kind == kindText && !s.value.anyScalar &&
-			s.flag != "auto-compaction-retention" && n.String() != written[key] {
-			return fmt.Errorf("%s: YAML reads %s as the number %s: write the text that you mean in quotes",
-				key, written[key], n)
+// written is a value of the file before YAML has given it a type.
+type written struct {
+	text  string
+	block map[string]written
+}
+
+// UnmarshalYAML implements [yamlv2.Unmarshaler]. A list leaves w empty.
+func (w *written) UnmarshalYAML(decode func(any) error) error {
+	if decode(&w.text) != nil {
+		_ = decode(&w.block) // fails for a list
+	}
+	return nil
+}
+
+// checkNumbers returns an error if YAML changes a setting of a block because it looks like a number: the name 1e3, or
+// the octal 010. prefix is as for walk.
+func (l *loader) checkNumbers(prefix string, source written, block map[string]any) error {
+	for _, k := range slices.Sorted(maps.Keys(source.block)) {
+		key, typed := prefix+strings.ToLower(k), source.block[k].text
+		if inner, ok := block[k].(map[string]any); ok {
+			if err := l.checkNumbers(key+".", source.block[k], inner); err != nil {
+				return err
+			}
+		}
+		n, isNumber := block[k].(json.Number)
+		s := byKey(l.all, key)
+		if !isNumber || s == nil || n.String() == typed {
+			continue
+		}
+		if s.value.kind == kindText && !s.value.anyScalar && s.flag != "auto-compaction-retention" {
+			return fmt.Errorf("%s: YAML reads %s as the number %s: write the text that you mean in quotes", key, typed, n)
+		}
+		meant, err := strconv.ParseInt(strings.ReplaceAll(typed, "_", ""), 10, 64)
+		if err == nil && n.String() != strconv.FormatInt(meant, 10) {
+			return fmt.Errorf("%s: YAML reads %s as the octal number %s: remove the leading zero", key, typed, n)
 		}
 	}
 	return nil
 }
 
 // checkDropped reports the parts of the file that the decoder drops: all but the last value of a repeated key, and
-// all but the first document. They are errors if they concern TLS.
+// all but the first document. They are errors if they concern TLS, or if no value replaces the dropped setting.
 func (l *loader) checkDropped(data []byte) error {
 	var first yamlv2.MapSlice
 	d := yamlv2.NewDecoder(bytes.NewReader(data))
@@ -189,45 +218,47 @@ func (l *loader) checkDropped(data []byte) error {
 	} else if err != nil {
 		return err
 	}
-	dropped := l.repeatedKeys("", first)
+	l.checkRepeated("", first)
 	for {
 		var later yamlv2.MapSlice
 		if err := d.Decode(&later); errors.Is(err, io.EOF) {
-			break
+			return l.remarks.err()
 		} else if err != nil {
 			// The parser puts each mistake on a line of its own.
 			return keytext.Errorf("%s: check the indentation", keytext.Layout(err.Error()))
 		}
 		for _, item := range later {
-			l.skip(fmt.Sprint(item.Key), item.Value, "is below a line --- in the configuration file")
-			dropped = append(dropped, fmt.Sprintf("%v is in a second document, which is not read: remove the line --- above it",
-				item.Key))
+			key := strings.ToLower(fmt.Sprint(item.Key))
+			judgedLater := l.skip(fmt.Sprint(item.Key), item.Value, "is below a line --- in the configuration file")
+			lost := !judgedLater && item.Value != nil && (l.isBlock(key+".") || l.intended(key).matters())
+			l.drop(key, "is in a second document, which is not read: remove the line --- above it", lost)
 		}
 	}
-	for _, problem := range dropped {
-		if aboutTLS.MatchString(strings.ToLower(problem)) {
-			return errors.New(problem)
-		}
-		l.remarks.add(warn("--"+configFile, problem, zap.String("config-file", l.file)))
-	}
-	return nil
 }
 
-// repeatedKeys describes the keys of a block whose value is replaced by a different one further down.
-func (l *loader) repeatedKeys(prefix string, block yamlv2.MapSlice) (problems []string) {
+// checkRepeated reports the keys of a block whose value is replaced by a different one further down.
+func (l *loader) checkRepeated(prefix string, block yamlv2.MapSlice) {
 	seen := map[string]any{}
 	for _, item := range block {
 		key := prefix + strings.ToLower(fmt.Sprint(item.Key))
 		if old := seen[key]; !isOff(old) && !reflect.DeepEqual(old, item.Value) {
 			l.skip(key, old, setTwice)
-			problems = append(problems, key+" "+setTwice+": merge the two")
+			l.drop(key, setTwice+": merge the two", l.isBlock(key+"."))
 		}
 		seen[key] = item.Value
 		if inner, ok := item.Value.(yamlv2.MapSlice); ok {
-			problems = append(problems, l.repeatedKeys(key+".", inner)...)
+			l.checkRepeated(key+".", inner)
 		}
 	}
-	return problems
+}
+
+// drop adds the remark for a key that the decoder drops. lost reports whether a setting is lost with it.
+func (l *loader) drop(key, problem string, lost bool) {
+	if lost || aboutTLS.MatchString(key) {
+		l.remarks.add(refuse("--"+configFile, "%s %s", key, problem))
+	} else {
+		l.remarks.add(warn("--"+configFile, key+" "+problem, zap.String("config-file", l.file)))
+	}
 }
 
 // isOff reports whether a value in the file asks for nothing.
@@ -246,6 +277,8 @@ func (l *loader) walk(prefix string, block, unknown map[string]any) error {
 			if err := l.walk(key+".", inner, unknown); err != nil {
 				return err
 			}
+		case l.isBlock(key+".") && !isOff(data):
+			return fmt.Errorf("%s must be a block of indented lines such as name: value, without a dash before them", key)
 		case s == nil:
 			unknown[key] = data
 		case data == nil, data == "" && !s.emptyCounts: // as a template leaves it
@@ -265,9 +298,13 @@ func (l *loader) walk(prefix string, block, unknown map[string]any) error {
 	return nil
 }
 
-// checkNanoseconds warns of a duration whose number is so small that the user has probably meant another unit.
+// checkNanoseconds reports a duration whose number is so small that the user has probably meant another unit.
 func (l *loader) checkNanoseconds(key string, n json.Number) {
-	if d, err := n.Int64(); err == nil && d > 0 && time.Duration(d) < time.Millisecond {
+	switch d, err := n.Int64(); {
+	case err != nil || d <= 0:
+	case key == "backup-retention" && time.Duration(d) < time.Hour:
+		l.remarks.add(refuse(key, "%s is %d nanoseconds, which would delete all older backups: write a unit, as in 7d", key, d))
+	case time.Duration(d) < time.Millisecond:
 		l.remarks.add(warn(key,
 			fmt.Sprintf("%s is %d nanoseconds: write a unit, as in %[2]ds or %[2]dms", key, d),
 			zap.String("config-file", l.file)))

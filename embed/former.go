@@ -134,7 +134,7 @@ func (f formerFlag) setting() *setting {
 	v := text(new(string))
 	v.kind = f.kind
 	v.anyScalar = true
-	return &setting{flag: f.name, key: f.name, value: v}
+	return &setting{flag: f.name, key: f.name, value: v, obsolete: f.successor == ""}
 }
 
 // translateFormer applies the former flags that have a value.

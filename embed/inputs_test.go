@@ -74,6 +74,7 @@ func TestMisleadingSettings(t *testing.T) {
 		"--experimental-corrupt-check-time=soon":           "--experimental-corrupt-check-time is \"soon\"",
 		"--backup-retention=7":                             "as in 7d",
 		"--backup-retention=6M":                            "months or minutes",
+		"backup-retention: 2592000":                        "as in 7d",
 		"--proxy=on":                                       "v2 proxy",
 		"--discovery=https://d.test/1":                     "v2 discovery",
 		"--wal-dir --client-cert-auth":                     `begins or ends with "--"`,

@@ -12,7 +12,7 @@ func TestValuesAsTyped(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	file := "data-dir: ~/data\nquota-backend-bytes: 8GiB\nelection-timeout: 2s\nauth-token-ttl: 1m\n" +
-		"grpc-keepalive-interval: 1 day\nmax-txn-ops: 0200\n" +
+		"grpc-keepalive-interval: 1 day\nmax-txn-ops: 0x80\n" +
 		"max-snapshot-rate: 10MB\nmax-client-request-rate: 1MiB\n"
 	if err := os.WriteFile(filepath.Join(home, "c.yaml"), []byte(file), 0o600); err != nil {
 		t.Fatal(err)
@@ -26,7 +26,7 @@ func TestValuesAsTyped(t *testing.T) {
 		c := l.Config
 		if c.Dir != filepath.Join(home, "data") || c.QuotaBytes != 8<<30 || c.ElectionTimeout != 2*time.Second ||
 			c.MaxSnapshotRate != 10e6 || c.MaxClientRequestRate != 1<<20 ||
-			c.AuthTokenTTL != 60 || c.KeepAliveInterval != 24*time.Hour || c.MaxTxnOps != 128 { // octal, as in etcd
+			c.AuthTokenTTL != 60 || c.KeepAliveInterval != 24*time.Hour || c.MaxTxnOps != 128 {
 			t.Errorf("%q: got %+v", args, c)
 		}
 	}
@@ -49,5 +49,31 @@ func TestNumbersInQuotes(t *testing.T) {
 	l, err := loadText(t, "election-timeout: '2000'\nquota-backend-bytes: \"-1\"")
 	if err != nil || l.Config.ElectionTimeout != 2*time.Second || l.Config.QuotaBytes != -1 {
 		t.Errorf("got %+v, %v", l, err)
+	}
+}
+
+func TestLeadingZeroIsNotOctal(t *testing.T) {
+	for text, want := range map[string]string{
+		"--max-txn-ops=010":                   "leading zero",
+		"--election-timeout=01000":            "leading zero",
+		"--quota-backend-bytes=01000000":      "leading zero",
+		"--leader-priority=-010":              "leading zero",
+		"--experimental-max-learners=010":     "leading zero",
+		"COORDD_BACKUP_KEEP=010":              "leading zero",
+		"backup-keep: 010":                    "YAML reads 010 as the octal number 8",
+		"auto-compaction-retention: 010":      "octal",
+		"experimental-max-learners: 010":      "octal",
+		"a: &a {expect: 010}\n<<: *a":         "octal",
+		"discovery-config: {token: 010}":      "discovery-config.token: YAML reads 010 as the number 8",
+		"discovery-config: {token: 12345e10}": "in quotes",
+	} {
+		if _, err := loadText(t, text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+	for _, text := range []string{"--backup-keep=05", "--backup-keep=+5", "backup-keep: 05", "backup-keep: 5e0"} {
+		if l, err := loadText(t, text); err != nil || l.Config.Backup.Keep != 5 {
+			t.Errorf("%q: got %v, %v", text, l, err)
+		}
 	}
 }

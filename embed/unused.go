@@ -31,18 +31,22 @@ type unusedInput struct {
 	why  string // continues a sentence that begins with the name
 }
 
-// skip records an input that has no effect, if it asks for something about backups.
-func (l *loader) skip(name string, data any, why string) {
+// skip records an input that has no effect, if it asks for a secret or for something about backups. It reports whether
+// it has, and so whether a later check judges the input.
+func (l *loader) skip(name string, data any, why string) (recorded bool) {
 	u := unusedInput{name, fmt.Sprint(data), why}
 	if isOff(data) || u.text == "false" || u.text == "[]" {
-		return
+		return false
 	}
 	if u.namesSecret() {
 		l.ignoredSecret = u
+		recorded = true
 	}
 	if u.asksForEncryption() || slices.ContainsFunc(l.all, u.means) {
 		l.unused = append(l.unused, u)
+		recorded = true
 	}
+	return recorded
 }
 
 // watchEnvironment finds the variables for recipients that are empty, or whose prefix is misspelled.

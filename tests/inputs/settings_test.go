@@ -195,7 +195,7 @@ func (d dice) text(value any) string {
 	case bool:
 		return d.boolean(v)
 	case int:
-		return fmt.Sprintf(d.pick("%d", "%d", "%#x", "%#o"), v)
+		return fmt.Sprintf(d.pick("%d", "%d", "%#x", "%#X"), v) // coordd refuses a leading zero, see docs/differences.md
 	case time.Duration:
 		return d.pick(v.String(), fmt.Sprint(v.Seconds(), "s"), fmt.Sprint(v.Milliseconds(), "ms"))
 	case []string:
