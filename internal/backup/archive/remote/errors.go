@@ -113,7 +113,8 @@ func (b *bucket) explain(refusal minio.ErrorResponse) string {
 	case "NoSuchBucket":
 		advice = fmt.Sprintf("the bucket %s does not exist at %s: create it, or correct the URL", b.name, b.client.EndpointURL().Host)
 	case "InvalidAccessKeyId":
-		advice = "the server does not know the access key: correct AWS_ACCESS_KEY_ID"
+		advice = "the server does not know the access key: correct AWS_ACCESS_KEY_ID; " +
+			"a temporary key also needs AWS_SESSION_TOKEN, or aws_session_token in its profile"
 	case "SignatureDoesNotMatch":
 		advice = "the server refuses the secret key: correct AWS_SECRET_ACCESS_KEY"
 	case "ExpiredToken", "InvalidToken":
