@@ -225,7 +225,6 @@ func (f facts) behind(floor uint64) problem {
 	if find(f.self.Members, f.self.MemberId).GetIsLearner() {
 		return problemOf(advice.LearnerBehind, reason, f.dir)
 	}
-	// The released output of coordd overrule has these words in the reason.
 	return problemOf(advice.VoterBehind, reason+": start the other members", f.dir)
 }
 
