@@ -10,7 +10,7 @@ import (
 )
 
 // readAsTyped makes the numbers and durations of some settings accept the spellings of the commands. A text that
-// etcd accepts keeps its meaning, except that a number such as 010, which etcd reads as octal, is refused.
+// etcd accepts keeps its meaning, except that a number which etcd would read as octal is refused.
 func readAsTyped(all []*setting) {
 	for _, s := range all {
 		v, exact := s.value, s.value.set
@@ -21,7 +21,7 @@ func readAsTyped(all []*setting) {
 				read = spelling.Milliseconds
 			}
 			v.set = func(text string) error {
-				if decimal.MatchString(text) && exact(text) == nil {
+				if !strings.HasPrefix(strings.TrimLeft(text, "+-"), "0") && exact(text) == nil {
 					return nil
 				}
 				n, err := read(text)
