@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
@@ -88,8 +87,6 @@ type Lessor struct {
 	metrics     metrics
 	checkpoints atomic.Int32   // batches that wait for their result
 	running     errgroup.Group // what Run has started; none of it fails
-	// noTTL limits the warnings about grants without a TTL.
-	noTTL rate.Sometimes
 	// term is the term for which the expirer was last promoted. Only Applied uses it.
 	term uint64
 }
@@ -102,7 +99,6 @@ func New(o Options) (*Lessor, error) {
 		quick:   newLane(false),
 		slow:    newLane(true),
 		metrics: newMetrics(),
-		noTTL:   rate.Sometimes{Interval: time.Hour},
 	}
 	if o.NoCheckpoints {
 		l.expirer.WithoutCheckpoints()
@@ -146,9 +142,6 @@ func (l *Lessor) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*r
 	if err := l.checkNotImplicit(ctx, lease.ID(r.ID)); err != nil {
 		return nil, err
 	}
-	if r.TTL == 0 {
-		l.noTTL.Do(l.warnOfMissingTTL)
-	}
 	req := &rpcpb.LeaseGrantRequest{ID: r.ID, TTL: max(r.TTL, l.MinTTL()), Name: r.Name}
 	for {
 		if r.ID == 0 {
@@ -162,13 +155,6 @@ func (l *Lessor) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*r
 			return nil, err
 		}
 	}
-}
-
-// warnOfMissingTTL logs the usual cause of a grant without a TTL. Such a grant is valid, as in etcd.
-func (l *Lessor) warnOfMissingTTL() {
-	l.o.Logger.Warn("a client has asked for a lease without a TTL, and gets the shortest one: "+
-		"in JSON, spell the field TTL in capitals, because unknown fields such as ttl are ignored",
-		zap.Int64("ttl-seconds", l.MinTTL()))
 }
 
 // LeaseRevoke ends a lease and deletes the keys attached to it, in one revision.
