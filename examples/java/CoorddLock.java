@@ -255,7 +255,7 @@ public final class CoorddLock implements AutoCloseable {
                 String answer = Api.call("lease/keepalive", Json.format("{'ID':%s}", lease));
                 if (Json.field(answer, "TTL").isEmpty()) throw new Lost("the lease has ended");
                 sent = sending;
-                // Somebody may have deleted the key. Without a read, a member could compare old data.
+                // Somebody may have deleted the key. Without a read, a member of 0.9.0 could compare old data.
                 if (token != 0) fenced(Json.format("{'request_range':{'key':%s}}", key));
             }
         } catch (IOException | InterruptedException | RuntimeException error) {

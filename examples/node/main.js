@@ -201,7 +201,7 @@ async function lock(name, onLost, value = '') {
       clearTimeout(timer)
       timer = setTimeout(expire, deadline - performance.now())
       timer.unref()
-      // Somebody may have deleted the key. Without a read, a member could compare old data.
+      // Somebody may have deleted the key. Without a read, a member of 0.9.0 could compare old data.
       if (token) await fenced([{ request_range: { key } }])
       await sleep(Math.max(0, sent + ttlMs / 4 - performance.now()), undefined, { signal: ended.signal })
       sent = performance.now()

@@ -264,7 +264,7 @@ class Lock:
                 if "TTL" not in call("lease/keepalive", {"ID": self._lease}).get("result", {}):
                     raise Lost("the lease has ended")
                 self._sent = sent
-                if self.token:  # somebody may have deleted the key; without a read, a member could use old data
+                if self.token:  # somebody may have deleted the key; without a read, 0.9.0 could use old data
                     self._fenced([{"request_range": {"key": self._key}}])
         except Exception as error:
             self._lose(error)

@@ -102,7 +102,7 @@ func (h *holder) startUntilSet(flag *atomic.Bool) {
 	})
 }
 
-// A member answers a transaction without operations from its own data, which may be old.
+// A member of 0.9.0 answers a transaction without operations from its own data, which may be old.
 func examplesReadTheirKey(t *testing.T) {
 	eachPortable(t, shortTTL, func(t *testing.T, h *holder) {
 		var checked atomic.Bool
