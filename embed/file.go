@@ -303,7 +303,8 @@ func (l *loader) checkNanoseconds(key string, n json.Number) {
 	switch d, err := n.Int64(); {
 	case err != nil || d <= 0:
 	case key == "backup-retention" && time.Duration(d) < time.Hour:
-		l.remarks.add(refuse(key, "%s is %d nanoseconds, which would delete all older backups: write a unit, as in 7d", key, d))
+		l.remarks.add(refuse(key,
+			"%s is %d nanoseconds, which would delete all older backups: write a unit, as in 7d", key, d))
 	case time.Duration(d) < time.Millisecond:
 		l.remarks.add(warn(key,
 			fmt.Sprintf("%s is %d nanoseconds: write a unit, as in %[2]ds or %[2]dms", key, d),

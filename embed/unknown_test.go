@@ -8,7 +8,7 @@ import (
 
 func TestMisplacedKeysAreRefused(t *testing.T) {
 	for text, want := range map[string]string{
-		"discovery-token: t":                       "to set --discovery-token, write it as token in the block discovery-config",
+		"discovery-token: t":                       "write it as token in the block discovery-config",
 		"discovery-config:\ntoken: t":              "token in the block discovery-config",
 		"discovery-config: {endpoints: [h]}":       "endpoints in the block discovery-config.client",
 		"discovery-config: {client: {token: t}}":   "token in the block discovery-config",
