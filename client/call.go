@@ -59,6 +59,8 @@ type attempt struct {
 	err error
 	// sent is false only if the request was certainly never written to a connection.
 	sent bool
+	// tooLarge means that the server has refused to read the request because of its size.
+	tooLarge bool
 	// connects means that the client opened the connection, and can do so again.
 	connects bool
 	// timedOut means that the time limit of this attempt passed, not the deadline of the call.
@@ -229,8 +231,12 @@ func (c *Client) decide(k call, a attempt) decision {
 		v.retry = a.timedOut
 		return v
 	}
-	if errtext.TooLargeToSend(a.err, a.sent) {
+	if a.tooLarge || errtext.TooLargeToSend(a.err, a.sent) {
 		v.err = fmt.Errorf("%w: %s", errs.ErrRequestTooLarge, errtext.Message(a.err))
+		return v
+	}
+	if errtext.TooDeep(a.err) {
+		v.err = fmt.Errorf("%w: %s", errs.ErrTooManyOps, errtext.Message(a.err))
 		return v
 	}
 	retriable := k.idempotent || !a.sent && a.connects

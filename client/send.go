@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/batch"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // send sends a call once: in a batch if it can be part of one, and otherwise as a plain call.
@@ -61,6 +62,9 @@ func sendPlain(ctx context.Context, e *endpoint, k call, s *stamp, req, resp any
 	// gRPC sets the peer only when the request was written to a connection, and so do the connections with setsPeer.
 	var p peer.Peer
 	opts := []grpc.CallOption{grpc.Peer(&p)}
+	if k.header == nil && !k.idempotent {
+		k.header = new(metadata.MD) // for refusedForSize
+	}
 	if k.header != nil {
 		*k.header = nil
 		opts = append(opts, grpc.Header(k.header))
@@ -72,7 +76,20 @@ func sendPlain(ctx context.Context, e *endpoint, k call, s *stamp, req, resp any
 		ctx, method, _ = s.apply(ctx, method) // cannot fail the first time
 	}
 	err := e.conn.Invoke(ctx, method, req, resp, opts...)
-	return attempt{err: err, sent: !e.setsPeer || p.Addr != nil, identified: s.uses.Load() == 1}
+	return attempt{
+		err:        err,
+		sent:       !e.setsPeer || p.Addr != nil,
+		tooLarge:   err != nil && refusedForSize(err, req, k.header),
+		identified: s.uses.Load() == 1,
+	}
+}
+
+// refusedForSize reports whether err means that the server has not read req because of its size. gRPC has the same error
+// for a response that is too large, so the size must be that of the request. A response could have that size, too, but
+// would follow a header. header is nil if that does not matter.
+func refusedForSize(err error, req any, header *metadata.MD) bool {
+	m, ok := req.(message)
+	return ok && (header == nil || len(*header) == 0) && errtext.TooLargeToReceive(err, m.SizeVT())
 }
 
 // sendBatched sends a call as part of a batch. Its error is errNotBatched or errCut if the call must be a plain one.

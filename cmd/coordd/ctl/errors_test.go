@@ -122,7 +122,7 @@ func TestMistakes(t *testing.T) {
 		{"txn", "ver(a) = 1\n\nput a -1\n\n\n", []string{"line 3", "put ... -- -1"}},
 		{"put k", strings.Repeat("x", 1700000), []string{"too large", "1.5 MiB", "--max-request-bytes"}},
 		{"put k", strings.Repeat("x", 3000000), []string{"too large", "1.5 MiB", "--max-request-bytes"}},
-		{"put k --max-request-bytes 9000000", strings.Repeat("x", 3000000), []string{"larger than max", "1.5 MiB", "--max-request-bytes"}},
+		{"put k --max-request-bytes 9000000", strings.Repeat("x", 3000000), []string{"too large", "larger than max", "1.5 MiB", "--max-request-bytes"}},
 	} {
 		_, errOut, code := tl.run(t.Context(), x.stdin, strings.Fields(x.line)...)
 		for _, want := range x.want {

@@ -47,6 +47,20 @@ func TooLargeToSend(err error, sent bool) bool {
 	return strings.Contains(text, "trying to send message larger") || !sent && strings.Contains(text, "message larger")
 }
 
+// TooLargeToReceive reports whether gRPC has refused to read a message with a size in bytes. Clients and servers have
+// the same text for that.
+func TooLargeToReceive(err error, size int) bool {
+	return status.Code(err) == codes.ResourceExhausted &&
+		strings.Contains(err.Error(), fmt.Sprintf("received message larger than max (%d vs.", size))
+}
+
+// TooDeep reports whether coordd or etcd could not decode a transaction because of its nesting. gRPC gives all errors
+// of a codec the code Internal. The message is the request, because no response is nested more deeply than that.
+func TooDeep(err error) bool {
+	return status.Code(err) == codes.Internal &&
+		containsAny(err.Error(), "codec: transaction nested more than", "exceeded maximum recursion depth")
+}
+
 // UnknownService reports whether a server lacks the whole service of a call.
 func UnknownService(err error) bool {
 	s := status.Convert(err)
