@@ -84,9 +84,9 @@ func sendPlain(ctx context.Context, e *endpoint, k call, s *stamp, req, resp any
 	}
 }
 
-// refusedForSize reports whether err means that the server has not read req because of its size. gRPC has the same error
-// for a response that is too large, so the size must be that of the request. A response could have that size, too, but
-// would follow a header. header is nil if that does not matter.
+// refusedForSize reports whether err means that the server has not read req because of its size. gRPC has the same
+// error for a response that is too large, so the size must be that of the request. A response could have that size,
+// too, but would follow a header. header is nil if that does not matter.
 func refusedForSize(err error, req any, header *metadata.MD) bool {
 	m, ok := req.(message)
 	return ok && (header == nil || len(*header) == 0) && errtext.TooLargeToReceive(err, m.SizeVT())

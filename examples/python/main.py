@@ -54,6 +54,8 @@ def changes(key, revision):
     """Returns the changes of a key from a revision on."""
     with request("GET", f"{key}?watch&revision={revision}") as r:
         for line in r:
+            if line == b"event: end\n":
+                raise ConnectionError(json.loads(next(r)[len("data: "):])["message"])
             if line.startswith(b"data: "):
                 yield json.loads(line[len("data: "):])
 

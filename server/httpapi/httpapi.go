@@ -175,8 +175,7 @@ func splitAPI(gw, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		// A client would resolve . and .. in the key.
-		target := strings.ReplaceAll("/v1/kv/"+key, "/.", "/%2E")
+		target := gateway.KeepDots("/v1/kv/" + key)
 		if r.URL.RawQuery != "" {
 			target += "?" + r.URL.RawQuery
 		}

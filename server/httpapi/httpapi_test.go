@@ -249,6 +249,18 @@ func TestPathsWithoutMember(t *testing.T) {
 	}
 }
 
+// An EventSource gives up at any status but 200, so a member that starts tells it the reason in an event.
+func TestWaitingKeepsEventSource(t *testing.T) {
+	waiting, err := NewWaiting(Config{Gatherer: prometheus.NewRegistry()}, func() string { return "it waits" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp := ask(waiting.Handler(), http.MethodGet, "/v1/kv/k?watch", "Accept", "text/event-stream")
+	if got := body(t, resp); resp.StatusCode != http.StatusOK || !strings.HasPrefix(got, "event: end\ndata: {\"error\":\"it waits\"") {
+		t.Errorf("got %s with %q", resp.Status, got)
+	}
+}
+
 // A base URL that ends with a slash leads to a redirect, which must not change the key.
 func TestRedirectKeepsKey(t *testing.T) {
 	waiting, err := NewWaiting(Config{Gatherer: prometheus.NewRegistry()}, func() string { return "it waits" })

@@ -52,8 +52,8 @@ func (a *Waiting) Handler() http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, a.reason(), http.StatusServiceUnavailable)
 	})
-	refuse := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		gateway.Refuse(w, status.Error(codes.Unavailable, a.reason()))
+	refuse := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		gateway.RefuseRequest(w, r, status.Error(codes.Unavailable, a.reason()))
 	})
 	noAlarm := func(rpcpb.AlarmType) bool { return false }
 	return newAccess(a.api.cfg.HostWhitelist, a.api.cfg.CORS, withPatroni(splitAPI(refuse, mux), noAlarm))

@@ -32,7 +32,7 @@ def test_cancelled_calls_do_not_move_the_client(shared, relay, patient):
 
 @pytest.mark.parametrize("size", [1_600_000, 3_000_000, 5_000_000, 40_000_000])
 def test_large_request_is_refused(c, name, size, patient):
-    with pytest.raises(coordd.LimitExceeded, match="too large|larger than max"):
+    with pytest.raises(coordd.LimitExceeded, match="too large"):
         c.put(name, bytes(size))
 
 

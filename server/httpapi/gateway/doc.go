@@ -14,7 +14,8 @@
 // as entity tag (keys.go). Changes are transactions that compare this revision. Watchers send
 // server-sent events (events.go).
 //
-// A switch such as prefix may have the value true or 1, or false or 0.
+// A switch such as prefix may have the value true or 1, or false or 0. A parameter that would have no effect is refused
+// (parameters.go). A list has pages (pages.go).
 //
 // # The v3 API as JSON
 //
@@ -25,7 +26,7 @@
 // Numbers with 64 bits are strings, bytes are base64, and fields without a value are omitted.
 // An error is an object with the gRPC code and the message, and the HTTP status belongs to its kind.
 // The message is also in the field "error", as it was before etcd 3.6. Ordinary outcomes have a field
-// "reason" (reasons.go).
+// "reason" (reasons.go). Unknown fields are refused, except in requests that can do no harm (decode.go).
 //
 // Streams are sequences of JSON objects (stream.go). The client can send all requests at once, or
 // send them in chunks while it reads responses, for example to cancel a watcher. Each response is an
@@ -34,7 +35,8 @@
 //
 // The request {"cancel_request": {"watch_id": "7"}} cancels a watcher.
 //
-// All paths also accept WebSocket connections, with one object in each message (socket.go).
+// All paths also accept WebSocket connections, with one object in each message (socket.go). Each message of the
+// gateway is one frame (frames.go).
 //
 // # Callers
 //

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
@@ -18,7 +20,12 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/internal/base/web"
 )
+
+// eventsType is the content type of server-sent events.
+const eventsType = "text/event-stream"
 
 // beat is the interval of comments in a quiet stream of events. Proxies close connections that are
 // quiet for a minute.
@@ -31,6 +38,8 @@ const beat = 30 * time.Second
 // stream begins with the id before its first event, for a client that loses the connection before that.
 // While there are no events, progress notices have further ids. Otherwise the last one would be compacted
 // some day.
+//
+// The stream requires a leader, so it ends at a member that is cut off, which would have no new events.
 func (k *keyRequest) watch() error {
 	start, err := k.lastEvent()
 	if err != nil {
@@ -48,7 +57,7 @@ func (k *keyRequest) watch() error {
 	if err := k.checkHistory(create); err != nil {
 		return err
 	}
-	ctx, end := context.WithCancel(k.Context())
+	ctx, end := context.WithCancel(metadata.AppendToOutgoingContext(k.Context(), protocol.RequireLeader, "true"))
 	both := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 	stream, err := k.g.openStream(ctx, both, services.Watch_Watch_FullMethodName, new(rpcpb.WatchResponse))
 	if err == nil {
@@ -88,11 +97,17 @@ func (k *keyRequest) lastEvent() (int64, error) {
 	if id == "" {
 		return k.revision()
 	}
-	last, err := strconv.ParseInt(id, 10, 64)
-	if err != nil || last < 0 {
+	last, ok := eventID(id)
+	if !ok {
 		return 0, badRequest("header Last-Event-ID must be the id of an event")
 	}
 	return last + 1, nil
+}
+
+// eventID returns the revision in the id of an event, and reports whether the id is valid.
+func eventID(id string) (revision int64, ok bool) {
+	revision, err := strconv.ParseInt(id, 10, 64)
+	return revision, err == nil && 0 <= revision && revision < math.MaxInt64
 }
 
 // checkHistory returns an error if the first events of a watcher are compacted. Otherwise the client
@@ -122,10 +137,7 @@ func (k *keyRequest) sendEvents(responses <-chan watchResult, start int64) error
 	if err := endOf(first); err != nil || !ok { // not ok: the client has disconnected
 		return err
 	}
-	h := k.w.Header()
-	h.Set("Content-Type", "text/event-stream")
-	h.Set("Cache-Control", "no-cache")
-	h.Set("X-Accel-Buffering", "no") // nginx would wait for more events
+	setEventHeaders(k.w.Header())
 	control := http.NewResponseController(k.w)
 	last := start - 1
 	if start == 0 {
@@ -184,5 +196,50 @@ func (k *keyRequest) writeEvents(r watchResult) (text []byte, done bool) {
 			return nil, failed != nil
 		}
 	}
-	return fmt.Appendf(nil, "event: end\ndata: %s\n\n", errorBody(status.Convert(grpcerr.ToStatus(err)))), true
+	return endEvent(err), true
+}
+
+// endEvent returns the event that ends a stream with an error.
+func endEvent(err error) []byte {
+	return fmt.Appendf(nil, "event: end\ndata: %s\n\n", errorBody(status.Convert(grpcerr.ToStatus(err))))
+}
+
+// setEventHeaders sets the headers of a stream of events.
+func setEventHeaders(h http.Header) {
+	h.Set("Content-Type", eventsType)
+	h.Set("Cache-Control", "no-cache")
+	h.Set("X-Accel-Buffering", "no") // nginx would wait for more events
+	h.Set("Connection", "close")     // a load balancer can then choose another member for the next stream
+}
+
+// RefuseRequest is like [Refuse], but keeps an EventSource from giving up.
+func RefuseRequest(w http.ResponseWriter, r *http.Request, err error) {
+	if !endForNow(w, r, err) {
+		Refuse(w, err)
+	}
+}
+
+// endForNow answers an EventSource with a stream that ends at once, if err is temporary. It reports whether it has
+// done so. An EventSource connects again after the end of a stream, but never after a status other than 200.
+func endForNow(w http.ResponseWriter, r *http.Request, err error) bool {
+	watch, _ := web.Switch(r.URL.Query(), "watch") // false after an error
+	if !watch || r.Header.Get("Accept") != eventsType || !temporary(err) {
+		return false
+	}
+	setEventHeaders(w.Header())
+	var text []byte
+	if last, ok := eventID(r.Header.Get("Last-Event-ID")); ok { // a client may forget its id at an event without one
+		text = fmt.Appendf(text, "id: %d\n\n", last)
+	}
+	_, _ = w.Write(append(text, endEvent(err)...)) // fails only if the client has disconnected
+	return true
+}
+
+// temporary reports whether a watch that has failed with err may succeed later, or at another member.
+func temporary(err error) bool {
+	s := status.Convert(grpcerr.ToStatus(err))
+	if e, _ := errs.FromText(s.Message()); e == errs.ErrNotCapable || e == errs.ErrNotSupportedForLearner {
+		return true
+	}
+	return httpStatus(s) >= http.StatusTooManyRequests
 }

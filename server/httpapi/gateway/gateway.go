@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -20,11 +19,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/budget"
@@ -101,8 +97,10 @@ func (g *Gateway) addRoutes() error {
 	for _, p := range slices.Backward(services.HTTPPaths()) {
 		err := g.mux.HandlePath(http.MethodPost, p.Path, func(w http.ResponseWriter, r *http.Request, _ map[string]string) {
 			switch {
-			case isSocket(r):
+			case isSocket(r): // the clients of etcd's WebSocket proxy send the parameter method
 				g.socket(w, r, &p)
+			case r.URL.RawQuery != "" && !harmless(p.Request):
+				Refuse(w, badRequest("this path has no query parameters: send the fields as JSON in the body"))
 			case p.Requests || p.Responses:
 				g.stream(w, r, &p)
 			default:
@@ -149,10 +147,6 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, end := untilGone(r.Context(), g.goneCheck)
 	defer end()
 	r = r.WithContext(budget.NewContext(ctx, share))
-	r.Body = struct {
-		io.Reader
-		io.Closer
-	}{boundedBody{r.Body, share}, r.Body}
 	if strings.HasPrefix(r.URL.Path, keysPrefix) {
 		g.keys(w, r)
 		return
@@ -204,16 +198,15 @@ func (g *Gateway) unary(w http.ResponseWriter, r *http.Request, p *services.HTTP
 	ctx, end := context.WithCancel(r.Context())
 	defer end()
 	request := newMessage(p.Request)
-	err := g.read(g.body(w, r), request)
-	if err == nil {
-		// Before the end of the body, net/http does not notice that the client has disconnected, and a call
-		// that waits for a lock would go on.
-		if _, err = io.Copy(io.Discard, r.Body); err != nil {
-			err = badBody(err)
-		}
+	// Before the end of the body, net/http does not notice that the client has disconnected, and a call
+	// that waits for a lock would go on.
+	body, err := readBody(w, r, g.maxBytes())
+	if err == nil && len(bytes.TrimSpace(body)) > 0 {
+		err = g.decode(body, request)
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil {
 		Refuse(w, err)
+		discardRest(w, r, err)
 		return
 	}
 	ctx, err = runtime.AnnotateContext(ctx, g.mux, r, p.Method)
@@ -263,51 +256,6 @@ func encode(m proto.Message) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// body returns the body of a request as a sequence of JSON values. Together they may have twice the
-// size of a request, because base64 takes more bytes.
-func (g *Gateway) body(w http.ResponseWriter, r *http.Request) *json.Decoder {
-	return json.NewDecoder(http.MaxBytesReader(w, r.Body, g.maxBytes()))
-}
-
-// maxBytes returns the maximum size of a request as JSON.
-func (g *Gateway) maxBytes() int64 { return 2 * int64(g.cfg.MaxRequestBytes) }
-
-// read reads the next value of a body into m. It returns io.EOF after the last one.
-func (g *Gateway) read(body *json.Decoder, m proto.Message) error {
-	var value json.RawMessage
-	if err := body.Decode(&value); err != nil {
-		return badBody(err)
-	}
-	return decode(value, m)
-}
-
-// decode reads the JSON value data into m.
-func decode(data []byte, m proto.Message) error {
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, m); err != nil {
-		return badBody(err)
-	}
-	return nil
-}
-
-// badBody returns the error for the client whose request could not be decoded because of err.
-func badBody(err error) error {
-	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
-	switch {
-	case errors.Is(err, io.EOF):
-		return io.EOF
-	case tooLarge:
-		return grpcerr.ToStatus(errs.ErrRequestTooLarge)
-	}
-	if _, ok := status.FromError(err); ok {
-		return err // of boundedBody
-	}
-	text, notBase64 := errtext.JSONProblem(err)
-	if notBase64 {
-		text += "; keys, values and names of locks must be in base64 here, but /v1/kv/<key> takes plain text"
-	}
-	return status.Error(codes.InvalidArgument, "the request is not valid JSON for this path: "+text)
-}
-
 // errorBody returns the response for an error.
 func errorBody(s *status.Status) []byte {
 	body, err := json.Marshal(struct {
@@ -325,15 +273,17 @@ func errorBody(s *status.Status) []byte {
 // Refuse writes an error as the response. Servers that have no Gateway yet can call it, too.
 func Refuse(w http.ResponseWriter, err error) {
 	s := status.Convert(err)
-	failWith(w, httpStatus(s), s)
+	failWith(w, httpStatus(s), s, "")
 }
 
-// failWith writes an error as the response with an HTTP status code.
-func failWith(w http.ResponseWriter, code int, s *status.Status) {
+// failWith writes an error as the response with an HTTP status code. end follows its JSON.
+func failWith(w http.ResponseWriter, code int, s *status.Status, end string) {
+	body := append(errorBody(s), end...)
 	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Content-Length", strconv.Itoa(len(body))) // the handler may go on, see discardRest
 	if code == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
 	w.WriteHeader(code)
-	_, _ = w.Write(errorBody(s)) // fails only if the client has disconnected
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }

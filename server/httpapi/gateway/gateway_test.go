@@ -362,7 +362,7 @@ func TestLargeRequests(t *testing.T) {
 	}
 	for _, levels := range []int{5_000, 15_000} {
 		deep := strings.Repeat(`{"success":[{"request_txn":`, levels) + "{}" + strings.Repeat("}]}", levels)
-		if code, body := post(t, url+"/v3/kv/txn", deep); code == http.StatusOK || !strings.Contains(body, `"message"`) {
+		if code, body := post(t, url+"/v3/kv/txn", deep); code != http.StatusBadRequest || !strings.Contains(body, "depth") {
 			t.Errorf("%d levels: %d %s", levels, code, body)
 		}
 	}

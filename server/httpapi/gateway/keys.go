@@ -1,11 +1,11 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"mime"
 	"net/http"
 	"net/url"
@@ -24,7 +24,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/base/web"
 )
 
 // keysPrefix is the prefix of the paths of keys.
@@ -44,24 +43,12 @@ type keyRequest struct {
 	on    map[string]bool // values of the switches
 }
 
-// parameters are the names of the query parameters, by method.
-var parameters = map[string][]string{
-	http.MethodGet:    {"prefix", "keys", "limit", "after", "revision", "at", "since", "times", "serializable", "watch"},
-	http.MethodHead:   {"prefix", "keys", "limit", "after", "revision", "at", "times", "serializable"}, // net/http omits the body
-	http.MethodPut:    {"lease", "ttl"},
-	http.MethodDelete: {"prefix"},
-}
-
-// switches are the parameters that are true or false.
-var switches = []string{"prefix", "keys", "times", "serializable", "watch"}
-
 // keys serves the paths of keys.
 func (g *Gateway) keys(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff") // values can be anything
-	known, ok := parameters[r.Method]
-	if !ok {
+	if parameters[r.Method] == nil {
 		w.Header().Set("Allow", "GET, HEAD, PUT, DELETE")
-		failWith(w, http.StatusMethodNotAllowed, status.New(codes.Unimplemented, "use GET, PUT or DELETE"))
+		failWith(w, http.StatusMethodNotAllowed, status.New(codes.Unimplemented, "use GET, PUT or DELETE"), "\n")
 		return
 	}
 	ctx, end := context.WithCancel(r.Context())
@@ -77,31 +64,19 @@ func (g *Gateway) keys(w http.ResponseWriter, r *http.Request) {
 		w:       w,
 		kv:      services.NewKVClient(g.cfg.Conn),
 	}
-	if err := k.serve(known); err != nil {
+	if err := k.serve(); err != nil && !endForNow(w, r, err) {
 		failKey(w, err)
+		discardRest(w, r, err)
 	}
 }
 
 // serve reads the key and the parameters, and writes the response. It returns an error only if it has written nothing.
-func (k *keyRequest) serve(known []string) error {
-	key := strings.TrimPrefix(k.URL.Path, keysPrefix)
-	k.key = []byte(key)
-	var err error
-	if k.query, err = url.ParseQuery(k.URL.RawQuery); err != nil {
-		return badRequest("the parameters are not encoded correctly: %v", err)
+func (k *keyRequest) serve() error {
+	k.key = []byte(strings.TrimPrefix(k.URL.Path, keysPrefix))
+	if err := k.readParameters(); err != nil {
+		return err
 	}
-	for name := range k.query {
-		if !slices.Contains(known, name) {
-			return badRequest("unknown parameter %q: %s has %s", name, k.Method, strings.Join(known, ", "))
-		}
-	}
-	k.on = make(map[string]bool, len(switches))
-	for _, name := range switches {
-		if k.on[name], err = web.Switch(k.query, name); err != nil {
-			return badRequest("%v", err)
-		}
-	}
-	if key == "" && !k.on["prefix"] {
+	if len(k.key) == 0 && !k.on["prefix"] {
 		return errs.ErrEmptyKey
 	}
 	switch {
@@ -119,18 +94,6 @@ func (k *keyRequest) serve(known []string) error {
 
 func badRequest(format string, args ...any) error {
 	return status.Errorf(codes.InvalidArgument, format, args...)
-}
-
-// number returns the value of a parameter, or 0 if it is missing.
-func (k *keyRequest) number(name string) (int64, error) {
-	if !k.query.Has(name) {
-		return 0, nil
-	}
-	n, err := strconv.ParseInt(k.query.Get(name), 10, 64)
-	if err != nil || n < 0 {
-		return 0, badRequest("parameter %s must be a number", name)
-	}
-	return n, nil
 }
 
 // tag returns the entity tag of a key, which is the revision of its last change.
@@ -166,7 +129,10 @@ func (k *keyRequest) get() error {
 	}
 	defer w.free()
 	found := slices.Collect(w.pairs())
-	if len(found) == 0 {
+	switch {
+	case len(found) == 0 && bytes.HasSuffix(k.key, []byte("/")):
+		return errFolder
+	case len(found) == 0:
 		return errs.ErrKeyNotFound
 	}
 	kv := found[0]
@@ -225,11 +191,12 @@ func (k *keyRequest) list() error {
 		KeysOnly:     k.on["keys"],
 	}
 	r.Key, r.RangeEnd = prefixRange(k.key)
-	if after := k.query.Get("after"); after != "" {
-		if !strings.HasPrefix(after, string(k.key)) { // a proxy may permit only some paths
-			return badRequest("parameter after must begin with the key in the path")
-		}
-		r.Key = append([]byte(after), 0)
+	after, err := k.lastKey(r)
+	if err != nil {
+		return err
+	}
+	if after != nil {
+		r.Key = slices.Concat(after, []byte{0})
 	}
 	resp, w, err := k.read(r)
 	if err != nil {
@@ -248,23 +215,13 @@ func (k *keyRequest) list() error {
 	revision = cmp.Or(revision, resp.GetHeader().GetRevision())
 	next := ""
 	if len(revisions) > 0 && resp.GetMore() {
-		next = k.nextPage(w.bytes(last.key, nil), revision)
+		next = k.nextPage(w.bytes(last.key, nil), last.revision, revision)
 	}
 	k.w.Header().Set("Content-Type", contentType)
 	p := newPrinter(w, k.w, listEscapes)
 	p.list(revision, !r.GetKeysOnly(), times, next)
 	_, _ = p.close() // fails only if the client has disconnected
 	return nil
-}
-
-// nextPage returns the path of the keys after last, as of a revision.
-func (k *keyRequest) nextPage(last []byte, revision int64) string {
-	next := k.query
-	next.Del("at")
-	next.Set("after", string(last))
-	next.Set("revision", strconv.FormatInt(revision, 10))
-	// A client would resolve . and .. in the prefix.
-	return strings.ReplaceAll(k.URL.EscapedPath(), "/.", "/%2E") + "?" + next.Encode()
 }
 
 // prefixRange returns the interval of the keys with a prefix.
@@ -293,15 +250,15 @@ func (k *keyRequest) put() error {
 	if k.Header.Get("Content-Range") != "" { // a client that resumes an upload would store only its end
 		return badRequest("header Content-Range is not supported: send the whole value")
 	}
-	value, err := io.ReadAll(http.MaxBytesReader(k.w, k.Body, int64(k.g.cfg.MaxRequestBytes)))
+	value, err := readBody(k.w, k.Request, int64(k.g.cfg.MaxRequestBytes))
 	if err != nil {
-		return badBody(err)
+		return err
 	}
 	if kind, _, _ := mime.ParseMediaType(k.Header.Get("Content-Type")); kind == contentType && !json.Valid(value) {
 		return badRequest("the value is not valid JSON: correct it, or send another content type")
 	}
 	put := &rpcpb.PutRequest{Key: k.key, Value: value}
-	if put.Lease, err = k.number("lease"); err != nil {
+	if put.Lease, err = k.integer("lease"); err != nil {
 		return err
 	}
 	if k.query.Has("ttl") {
@@ -344,26 +301,45 @@ func (k *keyRequest) change(op *rpcpb.RequestOp) (*rpcpb.TxnResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := k.kv.Txn(k.Context(), &rpcpb.TxnRequest{Compare: conditions, Success: []*rpcpb.RequestOp{op}})
+	txn := &rpcpb.TxnRequest{Compare: conditions, Success: []*rpcpb.RequestOp{op}}
+	if err := k.g.checkSize(txn); err != nil {
+		return nil, err
+	}
+	resp, err := k.kv.Txn(k.Context(), txn)
 	if err == nil && !resp.GetSucceeded() {
-		switch c := conditions[0]; {
-		case c.GetResult() == rpcpb.Compare_GREATER:
-			err = errMissing
-		case c.GetModRevision() == 0:
-			err = errExists
-		default:
-			err = errChanged
-		}
+		err = k.unmet(conditions[0], resp.GetHeader().GetRevision())
 	}
 	return resp, err
 }
 
+// unmet returns the error for a condition that was false at a revision.
+func (k *keyRequest) unmet(c *rpcpb.Compare, revision int64) error {
+	switch {
+	case c.GetResult() == rpcpb.Compare_GREATER:
+		return errMissing
+	case c.GetResult() == rpcpb.Compare_NOT_EQUAL:
+		return errUnchanged
+	case c.GetModRevision() == 0:
+		return errExists
+	}
+	r := &rpcpb.RangeRequest{Key: k.key, Revision: revision, CountOnly: true, Serializable: true}
+	if resp, err := k.kv.Range(k.Context(), r); err == nil && resp.GetCount() == 0 {
+		return errMissing
+	}
+	return errChanged
+}
+
 // These are the errors of a change whose condition is not true.
 var (
-	errChanged = status.Error(codes.FailedPrecondition, "the key has another revision than the request expects: read it again")
-	errExists  = status.Error(codes.FailedPrecondition, "the key exists already, and the request has If-None-Match: *")
-	errMissing = status.Error(codes.FailedPrecondition, "the key does not exist, and the request has If-Match: *")
+	errChanged   = status.Error(codes.FailedPrecondition, "the key has another revision than the request expects: read it again")
+	errUnchanged = status.Error(codes.FailedPrecondition, "the key has the revision that the request excludes with If-None-Match")
+	errExists    = status.Error(codes.FailedPrecondition, "the key exists already, and the request has If-None-Match: *")
+	errMissing   = status.Error(codes.FailedPrecondition, "the key does not exist, and the request has If-Match")
 )
+
+// errFolder is the error for a missing key that ends with a slash.
+var errFolder = status.Error(codes.InvalidArgument,
+	errs.ErrKeyNotFound.Error()+": to list the keys below it, add the parameter prefix")
 
 // tags returns the entity tags in a header.
 func tags(h http.Header, name string) []string {
@@ -389,7 +365,9 @@ func (k *keyRequest) conditions() ([]*rpcpb.Compare, error) {
 				c.Result = rpcpb.Compare_GREATER
 			case t == "*":
 				c.Result = rpcpb.Compare_EQUAL
-			case err != nil || revision <= 0:
+			case err == nil && revision == 0:
+				return nil, badRequest("no key has the revision 0 in header %s: send If-None-Match: * if the key must not exist", name)
+			case err != nil || revision < 0:
 				return nil, badRequest("header %s must be a revision or *", name)
 			}
 			c.TargetUnion = &rpcpb.Compare_ModRevision{ModRevision: max(revision, 0)}
@@ -418,12 +396,14 @@ var keyStatus = []struct {
 	{errs.ErrUserEmpty, http.StatusUnauthorized, needsToken},
 	{errs.ErrInvalidAuthToken, http.StatusUnauthorized, needsToken},
 	{errs.ErrRequestTooLarge, http.StatusRequestEntityTooLarge, ""},
+	{errFolder, http.StatusNotFound, ""},
+	{errUnchanged, http.StatusPreconditionFailed, ""},
 	{errChanged, http.StatusPreconditionFailed, ""},
 	{errExists, http.StatusPreconditionFailed, ""},
 	{errMissing, http.StatusPreconditionFailed, ""},
 }
 
-// failKey writes the error of a request for a key.
+// failKey writes the error of a request for a key. A line break follows, for terminals.
 func failKey(w http.ResponseWriter, err error) {
 	s := status.Convert(grpcerr.ToStatus(err))
 	code := httpStatus(s)
@@ -435,6 +415,5 @@ func failKey(w http.ResponseWriter, err error) {
 			code, s = x.code, status.New(s.Code(), s.Message()+x.next)
 		}
 	}
-	failWith(w, code, s)
-	_, _ = w.Write([]byte("\n")) // for terminals, as in other responses
+	failWith(w, code, s, "\n")
 }

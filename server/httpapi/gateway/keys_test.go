@@ -46,7 +46,8 @@ func TestNextPageKeepsDots(t *testing.T) {
 		if err := json.NewDecoder(resp.Body).Decode(&page); err != nil || page.Next == "" {
 			t.Fatalf("%s: got no next page, %v", prefix, err)
 		}
-		if next, err := resp.Request.URL.Parse(page.Next); err != nil || next.Path != "/v1/kv/"+prefix {
+		if next, err := resp.Request.URL.Parse(page.Next); err != nil || next.Path != "/v1/kv/"+prefix ||
+			strings.Contains(page.Next, "%2E") { // browsers resolve escaped dots, too
 			t.Errorf("%s: the next page is %v, %v", prefix, next, err)
 		}
 	}
@@ -97,7 +98,7 @@ func TestKeys(t *testing.T) {
 		{"DELETE", "app/?prefix", "", [2]string{}, 200, "{\"revision\":6,\"deleted\":2}\n", ""},
 		{"DELETE", "app/a", "", [2]string{}, 200, "{\"revision\":6,\"deleted\":0}\n", ""},
 		{"GET", "", "", [2]string{}, 400, "key is not provided", ""},
-		{"GET", "a?prefix&limit=-1", "", [2]string{}, 400, "must be a number", ""},
+		{"GET", "a?prefix&limit=-1", "", [2]string{}, 400, "must not be negative", ""},
 		{"GET", "a?%zz", "", [2]string{}, 400, "not encoded correctly", ""},
 		{"PUT", "a", "", [2]string{"If-Match", "x"}, 400, "must be a revision", ""},
 		{"POST", "a", "", [2]string{}, 405, "use GET, PUT or DELETE", ""},

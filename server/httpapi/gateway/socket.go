@@ -82,15 +82,19 @@ func (g *Gateway) socket(w http.ResponseWriter, r *http.Request, p *services.HTT
 	defer g.sockets.open.Done()
 	get := r.WithContext(r.Context()) // a shallow copy
 	get.Method = http.MethodGet
-	conn, err := acceptSocket(w, get)
+	out := &frames{ResponseWriter: w}
+	conn, err := acceptSocket(out, get)
 	if err != nil {
 		return // Accept has written the error
 	}
-	defer context.AfterFunc(g.sockets.ctx, func() { _ = conn.CloseNow() })() // fails only if it is closed already
-	conn.SetReadLimit(g.maxBytes())
+	disconnect := func() { _ = conn.CloseNow() } // fails only if it is closed already
+	defer disconnect()
+	conn.SetReadLimit(-1) // boundedBody has the limit; this one would close the connection before the error is sent
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	c := &socketClient{conn: conn, ctx: ctx, gone: end}
+	defer context.AfterFunc(g.sockets.ctx, disconnect)()
+	defer context.AfterFunc(ctx, disconnect)() // ends a write that waits for the client
+	c := &socketClient{gateway: g, conn: conn, out: out, ctx: ctx, gone: end}
 	if p.Requests || p.Responses {
 		g.pump(ctx, p, c)
 	} else {
@@ -112,7 +116,7 @@ func (g *Gateway) callSocket(ctx context.Context, p *services.HTTPPath, c *socke
 		response, err = g.call(c.conn.CloseRead(ctx), p, request)
 	}
 	if err != nil {
-		c.writeError(errorBody(status.Convert(err)))
+		c.out.writeBytes(textFrame, errorBody(status.Convert(err)))
 	} else {
 		_ = c.write(response) // fails only if the client has disconnected
 		response.w.free()
@@ -122,10 +126,12 @@ func (g *Gateway) callSocket(ctx context.Context, p *services.HTTPPath, c *socke
 
 // socketClient is the client of a WebSocket connection.
 type socketClient struct {
-	conn *websocket.Conn
-	ctx  context.Context
-	gone context.CancelFunc // ends ctx
-	held int                // memory of the last request, in bytes
+	gateway *Gateway
+	conn    *websocket.Conn // reads, and closes
+	out     *frames
+	ctx     context.Context
+	gone    context.CancelFunc // ends ctx
+	held    int                // memory of the last request, in bytes
 }
 
 // read implements client. When the client has disconnected, it ends the context of the call. The
@@ -142,61 +148,34 @@ func (c *socketClient) read(m proto.Message) error {
 	}
 	_, known := status.FromError(err)
 	switch {
-	case errors.Is(err, websocket.ErrMessageTooBig):
-		return badBody(&http.MaxBytesError{})
 	case err != nil && known:
 		return err // of boundedBody
 	case err != nil:
 		c.gone()
 		return io.EOF
 	}
-	return decode(data, m)
+	return c.gateway.decode(data, m)
 }
 
-// write implements client. A large message has a frame for each piece.
+// write implements client.
 func (c *socketClient) write(response *object) error {
-	if response.size <= pieceSize {
-		return response.writeTo(wholeMessage{c})
-	}
-	message, err := c.conn.Writer(c.ctx, websocket.MessageText)
-	if err == nil {
-		err = response.writeTo(message)
-	}
-	if err != nil {
-		return err
-	}
-	return message.Close()
-}
-
-// writeError writes the JSON of an error.
-func (c *socketClient) writeError(object []byte) {
-	_, _ = wholeMessage{c}.Write(object) // fails only if the client has disconnected
-}
-
-// wholeMessage makes a message with one frame of each write.
-type wholeMessage struct{ *socketClient }
-
-// Write implements io.Writer.
-func (m wholeMessage) Write(p []byte) (int, error) {
-	if err := m.conn.Write(m.ctx, websocket.MessageText, p); err != nil {
-		return 0, err
-	}
-	return len(p), nil
+	return c.out.write(textFrame, response.size, response.writeTo)
 }
 
 // finish implements client. It waits up to 5 s for the client to close the connection, too.
 func (c *socketClient) finish(err error) {
 	if err != nil {
-		c.writeError(errorObject(err))
+		c.out.writeBytes(textFrame, errorObject(err))
 	}
 	_ = c.conn.Close(websocket.StatusNormalClosure, "") // fails only if the client has disconnected
 }
 
 // acceptSocket completes the handshake, whose SHA-1 protects nothing.
-func acceptSocket(w http.ResponseWriter, r *http.Request) (conn *websocket.Conn, err error) {
+func acceptSocket(w *frames, r *http.Request) (conn *websocket.Conn, err error) {
 	fips140.WithoutEnforcement(func() {
 		conn, err = websocket.Accept(w, r, &websocket.AcceptOptions{
 			Subprotocols:       []string{tokenProtocol},
+			OnPingReceived:     w.answerPing,
 			InsecureSkipVerify: true, // package httpapi has checked the origin
 		})
 	})

@@ -42,6 +42,7 @@ func (g *Gateway) stream(w http.ResponseWriter, r *http.Request, p *services.HTT
 	c.chunked = chunkedConn(r)
 	if err := c.open(r); err != nil {
 		Refuse(w, err)
+		discardRest(w, r, err)
 		return
 	}
 	g.pump(ctx, p, c)
@@ -154,14 +155,11 @@ type httpClient struct {
 // reads responses.
 func (c *httpClient) open(r *http.Request) error {
 	if r.ContentLength >= 0 {
-		data, err := io.ReadAll(http.MaxBytesReader(c.w, r.Body, c.gateway.maxBytes()))
+		data, err := readBody(c.w, r, c.gateway.maxBytes())
 		c.body = json.NewDecoder(bytes.NewReader(data))
-		if err != nil {
-			return badBody(err)
-		}
-		return nil
+		return err
 	}
-	c.limit = &messageLimit{from: r.Body, max: c.gateway.maxBytes(), share: budget.FromContext(r.Context())}
+	c.limit = &messageLimit{from: boundedBody{r.Body, budget.FromContext(r.Context())}, max: c.gateway.maxBytes()}
 	c.body = json.NewDecoder(c.limit)
 	c.w.Header().Set("Connection", "close") // because the end of the body may be missing
 	return errors.Join(c.control.EnableFullDuplex(), c.control.SetReadDeadline(time.Time{}))
@@ -172,7 +170,15 @@ func (c *httpClient) read(m proto.Message) error {
 	if c.limit != nil {
 		c.limit.next()
 	}
-	return c.gateway.read(c.body, m)
+	var value json.RawMessage
+	err := c.body.Decode(&value)
+	switch _, known := status.FromError(err); {
+	case err == nil:
+		return c.gateway.decode(value, m)
+	case known, errors.Is(err, io.EOF):
+		return err
+	}
+	return badJSON(err)
 }
 
 // write implements client.
@@ -219,21 +225,20 @@ func (c *httpClient) finish(err error) {
 
 // messageLimit limits the size of each JSON value of a body.
 type messageLimit struct {
-	from      io.Reader
+	from      boundedBody
 	read, max int64
-	share     *budget.Share // memory for the body
 }
 
 // next must be called before each value. The memory of the one before is free again.
 func (l *messageLimit) next() {
-	_ = l.share.Take(int(-l.read)) // fails only if it needs more memory
+	_ = l.from.share.Take(int(-l.read)) // fails only if it needs more memory
 	l.read = 0
 }
 
 // Read implements io.Reader.
 func (l *messageLimit) Read(p []byte) (int, error) {
 	if l.read >= l.max {
-		return 0, &http.MaxBytesError{Limit: l.max}
+		return 0, errTooLarge
 	}
 	n, err := l.from.Read(p[:min(int64(len(p)), l.max-l.read)])
 	l.read += int64(n)

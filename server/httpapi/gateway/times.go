@@ -10,17 +10,12 @@ import (
 
 // revision returns the revision in the parameter revision, or that for the time in at or since. It is 0 without them.
 func (k *keyRequest) revision() (int64, error) {
-	name, other := "at", "since"
+	name := "at"
 	if k.on["watch"] {
-		name, other = other, name
+		name = "since"
 	}
-	switch {
-	case k.query.Has(other):
-		return 0, badRequest("parameter %s is not for this request: use since with watch, and at without it", other)
-	case !k.query.Has(name):
+	if !k.query.Has(name) {
 		return k.number("revision")
-	case k.query.Has("revision"):
-		return 0, badRequest("the parameters %s and revision exclude each other", name)
 	}
 	t, err := spelling.PastTime(k.query.Get(name), time.Now().UTC())
 	if err != nil {

@@ -6,7 +6,7 @@ so a new stream from the next revision has neither a gap nor a repetition.
 The stream is a WebSocket, because the client must be able to ask. After a quiet second, it requests a progress
 notification, which keeps the position ahead of compactions. A member omits that while it catches up, so the client also
 sends a ping. If nothing arrives, the member counts as frozen. Server-sent events would be simpler, but their heartbeat
-takes 30 s, and continues at a member that is cut off.
+takes 30 s.
 """
 
 from collections import deque

@@ -1,0 +1,83 @@
+package gateway
+
+import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/coordd/coordd/api/electionpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/errtext"
+)
+
+// This file reads the requests of the v3 API.
+
+// decode reads the JSON value data into m. It refuses unknown names of enums, and unknown fields unless m is harmless.
+func (g *Gateway) decode(data []byte, m proto.Message) error {
+	err := protojson.Unmarshal(data, m)
+	if err != nil && harmless(m) {
+		// The option DiscardUnknown would also accept unknown names of enums.
+		if known, changed := knownFields(data, m.ProtoReflect().Descriptor()); changed {
+			err = protojson.Unmarshal(known, m)
+		}
+	}
+	if err != nil {
+		return badJSON(err)
+	}
+	return g.checkSize(m)
+}
+
+// harmless reports whether a request only reads, logs in or renews a lease. Its unknown fields are ignored, as in etcd.
+// In other requests, a misspelled field could drop a condition or a TTL.
+func harmless(request proto.Message) bool {
+	switch request.(type) {
+	case *rpcpb.RangeRequest, *rpcpb.WatchRequest, *electionpb.LeaderRequest,
+		*rpcpb.LeaseKeepAliveRequest, *rpcpb.LeaseTimeToLiveRequest, *rpcpb.LeaseLeasesRequest,
+		*rpcpb.MemberListRequest, *rpcpb.StatusRequest, *rpcpb.HashRequest, *rpcpb.HashKVRequest, *rpcpb.SnapshotRequest,
+		*rpcpb.AuthenticateRequest, *rpcpb.AuthStatusRequest, *rpcpb.AuthUserGetRequest, *rpcpb.AuthUserListRequest,
+		*rpcpb.AuthRoleGetRequest, *rpcpb.AuthRoleListRequest:
+		return true
+	}
+	return false
+}
+
+// knownFields returns a JSON object without the fields that a kind of message lacks, and reports whether there were
+// any. The kind must have no lists of messages, and must not contain itself.
+func knownFields(object []byte, kind protoreflect.MessageDescriptor) (known []byte, changed bool) {
+	var members map[string]jsontext.Value
+	if json.Unmarshal(object, &members) != nil {
+		return object, false // protojson says what is wrong
+	}
+	for name, value := range members {
+		field := kind.Fields().ByJSONName(name)
+		if field == nil {
+			field = kind.Fields().ByTextName(name)
+		}
+		if field == nil {
+			delete(members, name)
+			changed = true
+		} else if field.Message() != nil {
+			inner, innerChanged := knownFields(value, field.Message())
+			members[name] = inner
+			changed = changed || innerChanged
+		}
+	}
+	known, _ = json.Marshal(members) // cannot fail with values that were just decoded
+	return known, changed
+}
+
+// badJSON returns the error for the client whose request could not be decoded because of err.
+func badJSON(err error) error {
+	text, notBase64 := errtext.JSONProblem(err)
+	if notBase64 {
+		text += "; keys, values and names of locks must be in base64 here, but /v1/kv/<key> takes plain text"
+	} else {
+		text += "; /openapi.json has the fields and their values"
+	}
+	return status.Error(codes.InvalidArgument, "the request is not valid JSON for this path: "+text)
+}
