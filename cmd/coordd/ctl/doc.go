@@ -31,7 +31,9 @@
 //
 // These inputs are errors, because etcdctl would do something unintended:
 //
-//   - in txn, typographic quotes or invisible characters outside straight quotes, and operations after its third part;
+//   - in txn, typographic quotes or invisible characters outside straight quotes, text directly after a closing quote,
+//     and operations or conditions after its third part;
+//   - a flag for a number that etcdctl would read as octal;
 //   - a flag with a typographic dash, which del would take for the end of a range;
 //   - in user add, a carriage return, a byte order mark, or a password beside --no-password;
 //   - snapshot save onto the data file of a member, make-mirror into its own source, and --command-timeout 0.

@@ -55,7 +55,8 @@ func newDoctor(s *settings) *cobra.Command {
 	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case dir.Root != "":
-			return s.fromEnvironment(cmd.Flags())
+			unused := cliargs.RefuseFlags(cmd.Flags(), "with --data-dir", "service-prefix")
+			return cmp.Or(unused, s.fromEnvironment(cmd.Flags()))
 		case dir.WAL != "" || cmd.Flags().Changed("data-dir"):
 			return exit.Errorf(exit.Arguments, "name the data directory of a stopped member with --data-dir")
 		}

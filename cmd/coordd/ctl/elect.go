@@ -36,6 +36,9 @@ If there is no leader, it prints a message on the standard error.`,
 				return exit.Errorf(exit.Arguments, "elect takes a proposal or --listen. Try `%s --help`", cmd.CommandPath())
 			}
 			if listen {
+				if err := cliargs.RefuseFlags(cmd.Flags(), "with --listen", "ttl", "holder"); err != nil {
+					return err
+				}
 				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
 					return observe(ctx, c, p, args[0])
 				})

@@ -34,7 +34,7 @@ var additions = []string{
 	"etcdutl snapshot restore --config-file", "etcdutl snapshot restore --env-file", "etcdutl snapshot restore --from-env",
 	"etcdctl snapshot restore --from-pid", "etcdutl snapshot restore --from-pid",
 	"etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
-	"etcdctl snapshot save --for-etcd",
+	"etcdctl snapshot save --for-etcd", "etcdctl snapshot save --allow-stale",
 	"etcdctl snapshot restore --revision-digits", "etcdutl snapshot restore --revision-digits",
 	"etcdctl snapshot restore --as-copy", "etcdutl snapshot restore --as-copy",
 	"etcdctl check data", "etcdctl snapshot convert", "etcdctl compaction --now", "etcdctl compaction --at",
@@ -143,6 +143,8 @@ func finish(root *cobra.Command, end string) *cobra.Command {
 			visit(sub, at)
 		}
 		c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = slices.Contains(additions, path+" --"+f.Name) })
+		cliargs.ReadNumbers(c.Flags())
+		cliargs.ReadNumbers(c.PersistentFlags())
 		c.Long = strings.ReplaceAll(c.Long, "coordd "+c.Name(), name+" "+c.Name())
 		c.Example = strings.ReplaceAll(c.Example, "coordd ", name+" ")
 		c.SetUsageTemplate(usageEtcd + end)

@@ -132,10 +132,10 @@ func newDel(s *settings) *cobra.Command {
 		Use:        "del <key> [range_end]",
 		SuggestFor: []string{"delete", "remove", "rm"},
 		Short:      "Delete keys, and print their number",
-		Example:    "  coordd del greeting\n  coordd del --prefix /config/old/",
+		Example:    "  coordd del greeting\n  coordd del --prefix /config/old/\n  coordd del --from-key ''  # all keys",
 		Args:       cliargs.Arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key, opts, err := f.Options(args)
+			key, opts, err := f.Options(args, cliargs.IsEtcdctl(cmd))
 			if err != nil {
 				return err
 			}
@@ -296,7 +296,7 @@ these commands. Write words with spaces or line breaks in quotes.`,
 				prompt = cmd.OutOrStdout()
 			}
 			in := userfile.Limit(terminal.NewInput(cmd), maxInputBytes)
-			conditions, then, otherwise, err := ops.ReadTxn(usertext.NewReader(in), prompt)
+			conditions, then, otherwise, err := ops.ReadTxn(usertext.NewReader(in), prompt, cliargs.IsEtcdctl(cmd))
 			if err != nil {
 				return exit.OrInterrupted(cmd.Context(), err)
 			}

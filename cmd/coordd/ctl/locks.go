@@ -52,6 +52,9 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 			if limit < 0 || entries < 0 {
 				return exit.Errorf(exit.Arguments, "--limit and --queue-limit must not be negative: set them to 0 for no limit")
 			}
+			if err := cliargs.RefuseFlags(cmd.Flags(), "with --forget", "limit", "queue-limit"); err != nil && forget {
+				return err
+			}
 			prefix := ""
 			if len(args) > 0 {
 				prefix = args[0]

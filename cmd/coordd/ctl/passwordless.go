@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 )
@@ -32,7 +33,7 @@ func loginOf(ctx context.Context, c *client.Client, user string) string {
 func (s *settings) setPassword(ctx context.Context, cmd *cobra.Command, c *client.Client, user, password string) (*rpcpb.AuthUserChangePasswordResponse, error) {
 	useless := exit.Advise(fmt.Errorf("user %q was created without a password, and cannot log in with one", user),
 		"create a second user with `user add NAME`, and give it the roles from `user get` with `user grant-role`")
-	login, native := loginOf(ctx, c, user), cmd.Root().Name() != "etcdctl"
+	login, native := loginOf(ctx, c, user), !cliargs.IsEtcdctl(cmd)
 	if login == byCertificate && native {
 		return nil, useless
 	}

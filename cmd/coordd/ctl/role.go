@@ -128,7 +128,7 @@ func newRoleGrant(s *settings) *cobra.Command {
 		Use:   "grant-permission <role> <read|write|readwrite> <key> [endkey]",
 		Short: "Let a role access keys",
 		Example: "  coordd role grant-permission readers read --prefix /config/\n" +
-			"  coordd role grant-permission operators readwrite --prefix \"\"",
+			"  coordd role grant-permission operators readwrite --from-key \"\"    # all keys",
 		Args: cliargs.Arguments(2, 4, "a role, a type of access, and a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, ok := types[strings.ToLower(args[1])]
@@ -139,6 +139,9 @@ func newRoleGrant(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if f.prefix && key == "" && !cliargs.IsEtcdctl(cmd) {
+				return ops.EmptyPrefix("permit", "--from-key ''")
+			}
 			if len(args) == 4 && args[3] != "" && args[3] <= key && args[3] != "\x00" {
 				return exit.Errorf(exit.Arguments, "the range from %q to %q is empty: the end must come after the key", key, args[3])
 			}
@@ -148,7 +151,7 @@ func newRoleGrant(s *settings) *cobra.Command {
 					return err
 				}
 				if args[2] != key {
-					cmd.PrintErrln(`This permits only the key "\x00". For all keys, use --prefix ""`)
+					cmd.PrintErrln(`This permits only the key "\x00". For all keys, use --from-key ""`)
 				}
 				if start := strings.TrimSuffix(key, "*"); len(args) == 3 && !f.prefix && !f.fromKey && (start != key || strings.HasSuffix(key, "/")) {
 					fmt.Fprintf(p.ErrOut, "This permits only the key %q. For all keys that begin with %q, use --prefix %s\n",

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/history"
@@ -33,7 +34,7 @@ var (
 // hintAtPatterns writes a hint for each key or prefix of a command line that looks like a pattern, unless keys really
 // begin with it. It finds them by the usage and the names of the flags, so a new command needs no code for that.
 func (s *settings) hintAtPatterns(cmd *cobra.Command, args []string) {
-	if cmd.Root().Name() == "etcdctl" || cmd.Name() == "put" { // put names a new key
+	if cliargs.IsEtcdctl(cmd) || cmd.Name() == "put" { // put names a new key
 		return
 	}
 	var typed, flag []string
@@ -94,7 +95,7 @@ func prefixSlip(key string, prefix bool) string {
 
 // hintAtKey writes a hint if get or del has found nothing for one key or prefix. etcdctl writes none.
 func hintAtKey(p *output.Printer, cmd *cobra.Command, found int64, args []string, prefix, fromKey bool) {
-	if found == 0 && len(args) == 1 && !fromKey && cmd.Root().Name() != "etcdctl" {
+	if found == 0 && len(args) == 1 && !fromKey && !cliargs.IsEtcdctl(cmd) {
 		p.Hint(prefixSlip(args[0], prefix))
 	}
 }

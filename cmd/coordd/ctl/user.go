@@ -243,7 +243,7 @@ func newUserGet(s *settings) *cobra.Command {
 
 // userDetails reads the roles of a user, and returns the function that prints them.
 func userDetails(calls *calls, c *client.Client, user string, names []string) (func(*output.Lines), error) {
-	native := calls.cmd.Root().Name() != "etcdctl"
+	native := !cliargs.IsEtcdctl(calls.cmd)
 	read := func(ctx context.Context, name string) (*rpcpb.AuthRoleGetResponse, error) {
 		role, err := c.Users().Role(ctx, name)
 		if native && name == root && errors.Is(err, errs.ErrRoleNotFound) { // it works without being added

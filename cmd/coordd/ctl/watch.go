@@ -68,6 +68,9 @@ finds the time in COORDD_WATCH_TIME.`,
 		Example: "  coordd watch --prefix /config/\n  coordd watch --rev 100 greeting\n  coordd watch greeting -- sh -c 'echo $ETCD_WATCH_VALUE'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if interactive {
+				if err := checkInteractive(cmd, args); err != nil {
+					return err
+				}
 				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
 					return s.watchLines(ctx, c, p, usertext.NewReader(cmd.InOrStdin()))
 				})
@@ -89,6 +92,22 @@ finds the time in COORDD_WATCH_TIME.`,
 	cliargs.RefuseSplitTimes(c, &f.since)
 	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "read commands from the standard input: watch with its arguments, and progress")
 	return c
+}
+
+// checkInteractive returns an error if the command line of watch -i has arguments or flags that belong into its input.
+func checkInteractive(cmd *cobra.Command, args []string) error {
+	const situation = "on the command line with --interactive"
+	if cliargs.IsEtcdctl(cmd) {
+		return nil
+	}
+	if len(args) > 0 {
+		return exit.Errorf(exit.Arguments, "arguments have no effect %s: omit them", situation)
+	}
+	ofLines := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(watchFlags).register(ofLines)
+	var names []string
+	ofLines.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	return cliargs.RefuseFlags(cmd.Flags(), situation, names...)
 }
 
 // parse returns the key, the options and the command to run for the flags and arguments. The number of

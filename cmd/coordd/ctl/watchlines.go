@@ -82,6 +82,7 @@ func (s *settings) watchLine(ctx context.Context, c *client.Client, p *output.Pr
 	flags := pflag.NewFlagSet("watch", pflag.ContinueOnError)
 	flags.Usage = func() {}
 	f.register(flags)
+	cliargs.ReadNumbers(flags)
 	if err := flags.Parse(words); err != nil {
 		return nil, nil, exit.With(exit.Arguments, cliargs.AdviseFlag(flags, "watch", err))
 	}

@@ -132,6 +132,14 @@ func Arguments(min, max int, what string) cobra.PositionalArgs {
 	}
 }
 
+// RefuseFlags returns an error if one of the named flags is set. They have no effect in a situation such as "with -i".
+func RefuseFlags(f *pflag.FlagSet, situation string, names ...string) error {
+	if i := slices.IndexFunc(names, f.Changed); i >= 0 {
+		return exit.Errorf(exit.Arguments, "--%s has no effect %s: omit it", names[i], situation)
+	}
+	return nil
+}
+
 // Group returns a command that only has sub-commands.
 func Group(use, short string, subs ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
 )
 
 // SplitProgram returns the name of the program that a command line calls, and its arguments. etcd's
@@ -17,3 +19,6 @@ func SplitProgram(args []string) (name string, rest []string) {
 	}
 	return name, args[1:]
 }
+
+// IsEtcdctl reports whether a command runs under the name etcdctl, whose scripts rely on the behavior of that program.
+func IsEtcdctl(cmd *cobra.Command) bool { return cmd.Root().Name() == "etcdctl" }

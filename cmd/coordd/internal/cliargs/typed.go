@@ -19,6 +19,8 @@ import (
 var (
 	// pathFlag matches the names of the flags with one path.
 	pathFlag = regexp.MustCompile(`-(dir|file)$|^(dest-)?(cert|key|cacert|credentials)$|^(from-snapshot|instead-of)$`)
+	// numberType matches the types of the flags for whole numbers.
+	numberType = regexp.MustCompile(`^u?int\d*$`)
 	// pathArguments matches the usage of the commands whose arguments are paths.
 	pathArguments = regexp.MustCompile(`<file\b`)
 )
@@ -28,6 +30,7 @@ var (
 // text causes a warning.
 func ReadAsTyped(c *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
+		ReadNumbers(flags)
 		flags.VisitAll(func(f *pflag.Flag) { respell(c, f) })
 	}
 	if check := c.Args; pathArguments.MatchString(c.Use) {
@@ -77,22 +80,28 @@ func (r *respelled) Set(text string) error {
 	return r.Value.Set(text)
 }
 
-// respell wraps the value of a flag of c, if it has a kind that package spelling reads.
+// ReadNumbers makes the flags for whole numbers read them with package spelling, because pflag would read 010 as 8.
+func ReadNumbers(flags *pflag.FlagSet) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if _, done := f.Value.(*respelled); done || !numberType.MatchString(f.Value.Type()) {
+			return
+		}
+		f.Value = &respelled{f.Value, func(text string) (string, error) {
+			if n, _ := strconv.ParseUint(text, 10, 64); text == fmt.Sprint(n) { // it may be too large for spelling
+				return text, nil
+			}
+			return printed(spelling.Number(f.Name))(text)
+		}}
+	})
+}
+
+// respell wraps the value of a flag of c, if it is a duration or a text.
 func respell(c *cobra.Command, f *pflag.Flag) {
 	if _, done := f.Value.(*respelled); done {
 		return
 	}
 	var rewrite func(string) (string, error)
 	switch kind := f.Value.Type(); {
-	case kind == "int", kind == "int64", kind == "uint", kind == "uint64":
-		exact, read := f.Value, printed(spelling.Number(f.Name))
-		rewrite = func(text string) (string, error) {
-			if exact.Set(text) != nil {
-				return read(text)
-			}
-			terminal.Warn(c, spelling.Octal(text)) // scripts rely on what pflag accepts
-			return text, nil
-		}
 	case kind == "duration":
 		rewrite = printed(spelling.Duration)
 		if f.DefValue == "0s" {

@@ -74,6 +74,13 @@ func Span(args []string, prefix, fromKey bool) (key string, opts []client.KeysOp
 	return key, opts, nil
 }
 
+// EmptyPrefix returns the error for an action on the empty prefix, which is what an unset variable in a script yields.
+// instead has the arguments that select all keys on purpose.
+func EmptyPrefix(action, instead string) error {
+	return exit.Errorf(exit.Arguments, "the prefix is empty, so this would %s all keys: check your variables, "+
+		"or write %s instead of the prefix if you mean all keys", action, instead)
+}
+
 // Options returns the key and the options for the flags and arguments.
 func (f *GetFlags) Options(args []string) (string, []client.GetOption, error) {
 	key, keys, err := Span(args, f.Prefix, f.FromKey)
@@ -211,11 +218,14 @@ func (f *DelFlags) Register(s *pflag.FlagSet) {
 	s.BoolVar(&f.prevKV, "prev-kv", false, "print the deleted pairs")
 }
 
-// Options returns the key and the options for the flags and arguments.
-func (f *DelFlags) Options(args []string) (string, []client.DeleteOption, error) {
+// Options returns the key and the options for the flags and arguments. Only etcdctl accepts the empty prefix.
+func (f *DelFlags) Options(args []string, etcdctl bool) (string, []client.DeleteOption, error) {
 	key, keys, err := Span(args, f.Prefix, f.FromKey)
 	if err != nil {
 		return "", nil, err
+	}
+	if f.Prefix && key == "" && !etcdctl {
+		return "", nil, EmptyPrefix("delete", "--from-key ''")
 	}
 	var opts []client.DeleteOption
 	for _, o := range keys {

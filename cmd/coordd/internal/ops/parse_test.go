@@ -52,7 +52,7 @@ func TestParseCompare(t *testing.T) {
 		`mod`:                "want target",
 		`mod("k"`:            "no )",
 		`mod("k) = "1"`:      "no )",
-		`mod("k\q") = "1"`:   "quotes",
+		`mod("k\q") = "1"`:   "no valid escape",
 		`mod("k") "1"`:       "operator",
 		`mod("k") = `:        "missing",
 		`mod("k") = "x"`:     "not a number",
@@ -76,7 +76,7 @@ func FuzzParseCompare(f *testing.F) {
 		if c, err := parseCompare(s); err == nil && len(condition(c).Key) == 0 && !strings.Contains(s, `""`) && !strings.Contains(s, "''") && !strings.Contains(s, "``") {
 			t.Fatalf("%q was accepted without a key", s)
 		}
-		_, _ = parseOp(s + " x")
+		_, _ = parseOp(s+" x", false)
 	})
 }
 
@@ -96,7 +96,7 @@ func TestParseOp(t *testing.T) {
 		{`del k --prev-kv`, client.OpDelete("k", client.WithPrevKV())},
 		{`del --from-key k`, client.OpDelete("k", client.WithFromKey())},
 	} {
-		got, err := parseOp(tt.in)
+		got, err := parseOp(tt.in, false)
 		if err != nil {
 			t.Errorf("%s: %v", tt.in, err)
 			continue
@@ -106,7 +106,7 @@ func TestParseOp(t *testing.T) {
 		}
 	}
 	for _, in := range []string{`look k`, `get`, `get a b c`, `put k`, `put k v w`, `put k v --ignore-value`, `get --nope k`, `put "k v`, `del --prefix a b`, `put k v --lease=xyz`} {
-		if _, err := parseOp(in); err == nil {
+		if _, err := parseOp(in, false); err == nil {
 			t.Errorf("%s: accepted", in)
 		}
 	}
@@ -128,20 +128,61 @@ func TestScript(t *testing.T) {
 		"\nput a b\nget c\n\ndel a\ndel b\n\nignored":              {0, 2, 2},
 		"val(a) = \"x\n\ny\"\n\nput a 'b\n\nc'\nput d don't\n\n\n": {1, 2, 0},
 	} {
-		c, then, otherwise, err := ReadTxn(strings.NewReader(in), nil)
+		c, then, otherwise, err := ReadTxn(strings.NewReader(in), nil, false)
 		if got := [3]int{len(c), len(then), len(otherwise)}; err != nil || got != want {
 			t.Errorf("%q: got %v, %v, want %v", in, got, err, want)
 		}
 	}
 	for _, in := range []string{"", "ver(a) = 0\n\nput a b", "ver(a) = 0\n\nput a b\n\nget a\n", "\nput a \"b\n\n\n"} {
 		var e *exit.Error
-		if _, _, _, err := ReadTxn(strings.NewReader(in), nil); !errors.As(err, &e) || e.Code != exit.Input {
+		if _, _, _, err := ReadTxn(strings.NewReader(in), nil, false); !errors.As(err, &e) || e.Code != exit.Input {
 			t.Errorf("%q: got %v", in, err)
 		}
 	}
-	_, _, _, err := ReadTxn(strings.NewReader("\nput a b\nfly away\n"), nil)
+	_, _, _, err := ReadTxn(strings.NewReader("\nput a b\nfly away\n"), nil, false)
 	var e *exit.Error
 	if !errors.As(err, &e) || e.Code != exit.Input || !strings.Contains(err.Error(), "line 3") {
 		t.Fatalf("got %v", err)
+	}
+}
+
+func TestTextKeepsItsBytes(t *testing.T) {
+	const want = "Z\xfcrich \u00fc\xff\"\ufffd"
+	const quoted = "\"Z\xfcrich " + `\u00fc\xff\"` + "\ufffd\""
+	conditions, then, _, err := ReadTxn(strings.NewReader("val("+quoted+") = "+quoted+"\n\nput k "+quoted+"\n\n\n"), nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := condition(conditions[0])
+	for _, got := range [][]byte{c.Key, c.GetValue(), then[0].Request().GetRequestPut().Value} {
+		if string(got) != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestRefusalsNameTheirCause(t *testing.T) {
+	for in, want := range map[string]string{
+		"":                                 "the standard input is empty",
+		"\nput a b\n":                      "incomplete in line 3",
+		"\rput a b\r\r\r":                  "line 1 ends with a carriage return",
+		"\nput a \"b\n\n\n":                "the quote in line 2 has no end",
+		"put a b\n\n\n\n":                  "the conditions have not ended",
+		"\nver(a) = 0\n\n\n":               "this is a condition",
+		"\nput a \"C:\\data\"\n\n\n":       `\d begins no valid escape`,
+		"\nput a b c\n\n\n":                "put a text with spaces in quotes",
+		"\ndel \"app/\"old\n\n\n":          "text follows the closing quote",
+		"\nget a --rev 010\n\n\n":          "leading zero",
+		"\n\n\nver(a) = 0\n\n\n\n":         "once for each transaction",
+		"\n\n\n# next\np a b\n":            "once for each transaction",
+		"\ndel '' --prefix\n\n\n":          "--from-key ''",
+		"\nget a --print-value-only\n\n\n": "no effect in a transaction",
+	} {
+		if _, _, _, err := ReadTxn(strings.NewReader(in), nil, false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", in, err, want)
+		}
+	}
+	if _, _, _, err := ReadTxn(strings.NewReader("\ndel '' --prefix\nget a --stream\n\n\n"), nil, true); err != nil {
+		t.Errorf("under the name etcdctl: %v", err)
 	}
 }

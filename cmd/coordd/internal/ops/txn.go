@@ -4,9 +4,11 @@ package ops
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +19,6 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/base/userfile"
 )
 
 // script reads a transaction line by line.
@@ -27,15 +28,19 @@ type script struct {
 	at     int       // number of the current line
 }
 
-// ReadTxn reads the three parts of a transaction. It writes the title of each to prompt, unless that is nil.
-func ReadTxn(in io.Reader, prompt io.Writer) (conditions []client.Cmp, then, otherwise []client.Op, err error) {
+// ReadTxn reads the three parts of a transaction. It writes the title of each to prompt, unless that is nil. With
+// etcdctl, it accepts the flags and arguments that this program accepts.
+func ReadTxn(
+	in io.Reader, prompt io.Writer, etcdctl bool,
+) (conditions []client.Cmp, then, otherwise []client.Op, err error) {
 	s := &script{in: bufio.NewReader(in), prompt: prompt}
+	operation := func(line string) (client.Op, error) { return parseOp(line, etcdctl) }
 	conditions, err = readPart(s, "compares:", inConditions, parseCompare)
 	if err == nil {
-		then, err = readPart(s, "success requests (get, put, del):", inOperations, parseOp)
+		then, err = readPart(s, "success requests (get, put, del):", inOperations, operation)
 	}
 	if err == nil {
-		otherwise, err = readPart(s, "failure requests (get, put, del):", inOperations, parseOp)
+		otherwise, err = readPart(s, "failure requests (get, put, del):", inOperations, operation)
 	}
 	if err == nil {
 		err = s.checkRest()
@@ -43,12 +48,16 @@ func ReadTxn(in io.Reader, prompt io.Writer) (conditions []client.Cmp, then, oth
 	return conditions, then, otherwise, err
 }
 
-// checkRest returns an error if an operation follows the third part. Then an additional empty line has moved
-// operations into the wrong part. checkRest does not wait for input, because the writer may wait for the result.
+// checkRest returns an error if an operation or a condition follows the third part. Then an additional empty line has
+// moved operations into the wrong part, or a second transaction follows. checkRest does not wait for input, because
+// the writer may wait for the result.
 func (s *script) checkRest() error {
 	rest, _ := s.in.Peek(s.in.Buffered()) // cannot fail
-	if words := strings.Fields(string(rest)); len(words) > 0 && slices.Contains(operations, words[0]) {
-		return exit.Errorf(exit.Input, "the transaction ends in line %d, but a %s follows: end each part with exactly one empty line", s.at, words[0])
+	for line := range strings.Lines(string(rest)) {
+		if isOperation(line) || conditionStart.MatchString(line) {
+			return exit.Errorf(exit.Input, "the transaction ends in line %d, but %.40q follows: end each part with "+
+				"exactly one empty line, and run txn once for each transaction", s.at, strings.TrimSpace(line))
+		}
 	}
 	return nil
 }
@@ -61,14 +70,8 @@ func readPart[T any](s *script, title string, q quoting, parse func(line string)
 	for {
 		begin := s.at + 1
 		text, err := s.next(q)
-		if errors.Is(err, userfile.ErrTooLarge) {
-			return nil, exit.Errorf(exit.IO, "cannot read the standard input: %w", err)
-		}
-		if err != nil && s.at >= begin {
-			return nil, exit.Errorf(exit.Input, "the quote in line %d has no end: %w", begin, err)
-		}
 		if err != nil {
-			return nil, exit.Errorf(exit.Input, "the transaction is incomplete, since each of its three parts must end with an empty line: %w", err)
+			return nil, err
 		}
 		if text == "" {
 			return all, nil
@@ -83,14 +86,14 @@ func readPart[T any](s *script, title string, q quoting, parse func(line string)
 
 // next returns the next line, together with those that follow within quotes.
 func (s *script) next(q quoting) (string, error) {
-	text := ""
+	text, begin := "", s.at+1
 	for {
 		line, err := s.in.ReadString('\n')
-		if err != nil && strings.Contains(line, "\r") {
-			return "", errors.New("a line ends with a carriage return instead of a line feed")
+		if err == io.EOF {
+			return "", exit.With(exit.Input, s.earlyEnd(begin, line))
 		}
 		if err != nil {
-			return "", err
+			return "", exit.Errorf(exit.IO, "cannot read the standard input: %w", err)
 		}
 		s.at++
 		text += strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
@@ -105,6 +108,20 @@ func (s *script) next(q quoting) (string, error) {
 	}
 }
 
+// earlyEnd returns the error for an input that ends within the item that starts in line begin. last is the text after
+// the last line feed.
+func (s *script) earlyEnd(begin int, last string) error {
+	switch {
+	case s.at >= begin:
+		return fmt.Errorf("the quote in line %d has no end: close it", begin)
+	case strings.Contains(last, "\r"):
+		return fmt.Errorf("line %d ends with a carriage return instead of a line feed: use LF or CRLF", begin)
+	case s.at == 0 && last == "":
+		return errors.New("the standard input is empty: pass the transaction there, as in txn < FILE")
+	}
+	return fmt.Errorf("the transaction is incomplete in line %d: end each of its three parts with an empty line", begin)
+}
+
 // quoting describes the quotes in one kind of line.
 type quoting struct {
 	quotes string
@@ -116,7 +133,26 @@ var (
 	inOperations = quoting{`"'`, " \t"}
 
 	operations = []string{"get", "put", "del"}
+
+	// conditionStart matches the beginning of a condition, up to its key.
+	conditionStart = regexp.MustCompile(`^\s*[a-z]+\s*\(`)
 )
+
+// operationOf returns the operation that a word names, or "". As in etcdctl, the name may be abbreviated.
+func operationOf(word string) string {
+	for _, name := range operations {
+		if word != "" && strings.HasPrefix(name, word) {
+			return name
+		}
+	}
+	return ""
+}
+
+// isOperation reports whether a line begins with the name of an operation.
+func isOperation(line string) bool {
+	words := strings.Fields(line)
+	return len(words) > 0 && operationOf(words[0]) != ""
+}
 
 // open returns the quote that has no end in the text, or 0. A quote within a word is a part of it.
 func (q quoting) open(text string) rune {
@@ -139,6 +175,10 @@ func (q quoting) open(text string) rune {
 
 // parseCompare parses a condition such as mod("key") = "1".
 func parseCompare(line string) (client.Cmp, error) {
+	if isOperation(line) {
+		return client.Cmp{}, errors.New("this is an operation, but the conditions have not ended: " +
+			"write an empty line before it, also if there are no conditions")
+	}
 	target, rest, ok := strings.Cut(line, "(")
 	if !ok {
 		return client.Cmp{}, errors.New(`want target("key") operator "operand"`)
@@ -195,12 +235,7 @@ var errQuotes = errors.New("the quotes do not match")
 func (q quoting) word(s, stop string) (word, rest string, err error) {
 	switch first, _ := utf8.DecodeRuneInString(s); {
 	case first == '"':
-		quoted, err := strconv.QuotedPrefix(s)
-		if err != nil {
-			return "", "", errQuotes
-		}
-		word, err = strconv.Unquote(quoted)
-		return word, s[len(quoted):], err
+		return unquote(s[1:])
 	case strings.ContainsRune(q.quotes, first):
 		word, rest, ok := strings.Cut(s[1:], s[:1])
 		if !ok {
@@ -215,6 +250,32 @@ func (q quoting) word(s, stop string) (word, rest string, err error) {
 		return "", "", fmt.Errorf("%+q contains an invisible character: remove it, or put the word in quotes", s[:end])
 	}
 	return s[:end], s[end:], nil
+}
+
+// unquote returns the text before the closing double quote in s, and the text after it. Unlike [strconv.Unquote], it
+// keeps bytes that are not UTF-8.
+func unquote(s string) (text, rest string, err error) {
+	var b []byte
+	for {
+		i := strings.IndexAny(s, `"\`)
+		if i < 0 {
+			return "", "", errQuotes
+		}
+		b = append(b, s[:i]...)
+		if s[i] == '"' {
+			return string(b), s[i+1:], nil
+		}
+		r, multibyte, tail, err := strconv.UnquoteChar(s[i:], '"')
+		if err != nil {
+			return "", "", fmt.Errorf(`%.2s begins no valid escape: write \\ for a backslash`, s[i:])
+		}
+		if multibyte {
+			b = utf8.AppendRune(b, r)
+		} else {
+			b = append(b, byte(r))
+		}
+		s = tail
+	}
 }
 
 // comparison has the methods that client.Number and client.Value share.
@@ -267,16 +328,15 @@ func by[T any](c comparison[T], op string, operand T) client.Cmp {
 }
 
 // parseOp parses an operation: get, put or del with flags and arguments.
-func parseOp(line string) (client.Op, error) {
+func parseOp(line string, etcdctl bool) (client.Op, error) {
+	if !isOperation(line) && conditionStart.MatchString(line) {
+		return client.Op{}, errors.New("this is a condition, but an empty line has ended the conditions: remove it")
+	}
 	words, err := SplitWords(line)
 	if err != nil {
 		return client.Op{}, err
 	}
-	for _, name := range operations {
-		if words[0] != "" && strings.HasPrefix(name, words[0]) { // as etcdctl
-			words[0] = name
-		}
-	}
+	words[0] = cmp.Or(operationOf(words[0]), words[0])
 	flags := pflag.NewFlagSet(words[0], pflag.ContinueOnError)
 	flags.Usage = func() {}
 	var get GetFlags
@@ -292,19 +352,24 @@ func parseOp(line string) (client.Op, error) {
 	default:
 		return client.Op{}, fmt.Errorf("unknown operation %q; use get, put or del", words[0])
 	}
+	cliargs.ReadNumbers(flags)
 	if err := flags.Parse(words[1:]); err != nil {
 		return client.Op{}, cliargs.AdviseFlag(flags, words[0], err)
+	}
+	if err := cliargs.RefuseFlags(flags, "in a transaction", "print-value-only", "stream"); err != nil && !etcdctl {
+		return client.Op{}, err
 	}
 	switch args := flags.Args(); {
 	case words[0] == "put":
 		return putOp(&put, args)
 	case len(args) > 2:
-		return client.Op{}, fmt.Errorf("%s takes a key and optionally the end of a range", words[0])
+		return client.Op{}, fmt.Errorf("%s takes a key and optionally the end of a range: "+
+			"put a key with spaces in quotes", words[0])
 	case words[0] == "get":
 		key, opts, err := get.Options(args)
 		return client.OpGet(key, opts...), err
 	default:
-		key, opts, err := del.Options(args)
+		key, opts, err := del.Options(args, etcdctl)
 		return client.OpDelete(key, opts...), err
 	}
 }
@@ -317,6 +382,9 @@ func putOp(f *PutFlags, args []string) (client.Op, error) {
 		return client.Op{}, err
 	case len(args) == 1 && f.IgnoreValue:
 		return client.OpPut(args[0], "", opts...), nil
+	case len(args) > 2:
+		return client.Op{}, fmt.Errorf("put takes a key and a value, but got %d words: "+
+			"put a text with spaces in quotes", len(args))
 	case len(args) != 2 || f.IgnoreValue:
 		return client.Op{}, errors.New("put takes a key and a value, or a key and --ignore-value")
 	}
@@ -329,6 +397,10 @@ func SplitWords(line string) (words []string, err error) {
 		var word string
 		if word, rest, err = inOperations.word(rest, ""); err != nil {
 			return nil, err
+		}
+		if rest != "" && rest[0] != ' ' && rest[0] != '\t' { // a shell would join the two parts
+			return nil, fmt.Errorf(`text follows the closing quote of %q: put the whole word in quotes, `+
+				`and write \" for a double quote within them`, word)
 		}
 		words = append(words, word)
 	}
