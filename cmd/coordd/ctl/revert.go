@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
+	"github.com/coordd/coordd/cmd/coordd/internal/ops"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/backup/replay"
@@ -37,6 +38,7 @@ type reverting struct {
 	walDir      string
 	backup      string // URL of an archive
 	archive     offline.ArchiveFlags
+	all         bool // all keys, without an argument
 	yes, dryRun bool
 	report      revertReport
 }
@@ -49,9 +51,9 @@ func newRevert(s *settings) *cobra.Command {
 		Long: `Makes a key or a prefix what it was at a revision or a time, by new writes. Keys that did not exist then are deleted. The
 command shows the changes and asks first. It writes in several transactions, while the cluster serves.
 
-Keys that change after the preview are left as they are, and the exit code is 1. Keys whose lease has ended are left out,
-and so are the keys of locks, elections and other claims. Before it writes, the command prints how to continue after an
-interruption.
+Keys that change after the preview are left as they are, and the exit code is 1. Keys that have or had a lease belong to
+running programs, and are left out, unless a TTL has replaced a permanent value. Before it writes, the command prints
+how to continue after an interruption.
 
 To undo a deletion, add --only-missing. The command then only creates the keys that are missing now. It keeps every
 key that exists or appears meanwhile, and such keys do not change the exit code.
@@ -74,7 +76,7 @@ A key that is left has one of these actions:
   too_large     It is too large for a request. The exit code is 1.
   kept          --only-missing is set, and the key exists, or would be a conflict.
   lease_ended   Its old lease has ended or is hidden from you, or it had a TTL.
-  leased        --skip-leased is set, and the key has or had a lease.
+  leased        It has or had a lease. --include-leased reverts such keys.
   lock          Its name ends with a slash and the id of its lease. Or it has a lease and no value, like the claim of a
                 job or a shard, or is a leasing key with the value REVOKE. --include-locks reverts such keys.
 
@@ -83,10 +85,19 @@ A key that is left has one of these actions:
 			"  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --at 14:05\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run\n" +
 			"  coordd revert \"\" --prefix --only-missing --from-snapshot /var/lib/coordd/member.before-rejoin-20270102T073000Z\n" +
 			"  coordd revert config/ --prefix --from-backup s3://backups/prod --at \"2h ago\"",
-		Args: cliargs.Arguments(1, 1, "a key"),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if r.all {
+				return cliargs.Arguments(0, 0, "no key with --all")(cmd, args)
+			}
+			return cliargs.Arguments(1, 1, "a key")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.argument = args[0]
-			r.request.Keys.Key = args[0]
+			if r.all {
+				r.request.Keys.Prefix = true
+			} else {
+				r.argument = args[0]
+				r.request.Keys.Key = args[0]
+			}
 			if err := cmp.Or(s.TextOrJSON(), r.checkBase(), r.check()); err != nil {
 				return err
 			}
@@ -101,6 +112,7 @@ A key that is left has one of these actions:
 	}
 	f := r.cmd.Flags()
 	f.BoolVar(&r.request.Keys.Prefix, "prefix", false, "revert all keys with this prefix")
+	f.BoolVar(&r.all, "all", false, "revert all keys")
 	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
 	r.at.Register(f, "at", "time of the old state, before the mistake")
 	cliargs.RefuseSplitTimes(r.cmd, &r.at)
@@ -111,8 +123,10 @@ A key that is left has one of these actions:
 	r.archive.Register(f)
 	f.BoolVar(&r.request.OnlyMissing, "only-missing", false,
 		"only create the keys that are missing now; change and delete no key")
-	f.BoolVar(&r.request.SkipLeased, "skip-leased", false, "leave all keys that have a lease, now or in the old state")
-	f.BoolVar(&r.request.IncludeLocks, "include-locks", false, "also revert leased keys that have no value, or end with a slash and the id of their lease; unsafe if locks, elections, jobs or shards use them")
+	f.BoolVar(&r.request.IncludeLeased, "include-leased", false,
+		"also revert keys that have or had a lease; unsafe if one is a lock, such as Patroni's")
+	f.BoolVar(&r.request.IncludeLocks, "include-locks", false,
+		"like --include-leased, but also for the keys of locks, elections, jobs and shards; unsafe if they are in use")
 	r.registerPreview(f)
 	return r.cmd
 }
@@ -146,8 +160,8 @@ func (r *reverting) check() error {
 		return exit.Errorf(exit.Arguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --at or --from-snapshot")
 	case given("rev") && r.request.Revision <= 0, given("unchanged-since") && r.request.Base <= 0:
 		return exit.Errorf(exit.Arguments, "--rev and --unchanged-since must be greater than 0")
-	case r.request.SkipLeased && r.request.IncludeLocks:
-		return exit.Errorf(exit.Arguments, "--skip-leased leaves the keys that --include-locks would revert: set only one of them")
+	case r.request.Keys.Prefix && r.argument == "" && !r.all && !r.request.OnlyMissing:
+		return ops.EmptyPrefix("revert", "--all")
 	}
 	return r.checkPreview()
 }
@@ -465,5 +479,9 @@ func (r *reverting) line(base int64, edits ...string) string {
 			flags = append(flags, "--"+f.Name+"="+value)
 		}
 	})
-	return r.cmd.CommandPath() + " " + keytext.WithFlags(r.argument, slices.Concat(flags, added)...)
+	flags = append(flags, added...)
+	if r.all {
+		return r.cmd.CommandPath() + " " + keytext.Command(flags...)
+	}
+	return r.cmd.CommandPath() + " " + keytext.WithFlags(r.argument, flags...)
 }

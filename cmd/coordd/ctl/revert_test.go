@@ -87,7 +87,8 @@ func TestUndoWithFewRights(t *testing.T) {
 	tl.expect("history rw/ --prefix"+ann, 0, "compacted at revision 4", "revision 6  deleted  rw/b")
 	tl.expect("history rw/none"+ann, 0, "No versions")
 	tl.expect("history other"+ann, exit.Failed, "permission denied")
-	out := tl.expect("revert rw/ --prefix --rev 5 --yes"+ann, 0, "leave   rw/b  (lease has ended)", "Reverted 1 key.", "--user=ann ")
+	out := tl.expect("revert rw/ --prefix --rev 5 --include-leased --yes"+ann, 0,
+		"leave   rw/b  (lease has ended)", "Reverted 1 key.", "--user=ann ")
 	out += tl.expect("revert ro/ --prefix --rev 5 --yes --user ann --password secret", exit.Failed, "permission denied", "at least 0 of 1 key", "--unchanged-since=7")
 	if strings.Contains(out, "secret") {
 		t.Fatal(out)
@@ -179,9 +180,9 @@ func TestRevertLeavesLocks(t *testing.T) {
 		tl.expect(line, 0)
 	}
 	const line = "revert k/ --prefix --rev 4 --yes"
-	tl.expect(line+" --skip-leased --include-locks", exit.Arguments, "only one")
-	tl.expect(line+" --skip-leased", 0, "Reverted 1 key.", "leave   k/record  (has or had a lease)", "--skip-leased --yes --unchanged-since")
-	tl.expect(line, 0, "Reverted 1 key.", "leave   "+lock, "Left out: 1 key (part of a lock or an election).")
+	tl.expect(line, 0, "Reverted 1 key.", "leave   k/record  (has or had a lease)", "--include-leased changes them")
+	tl.expect(line+" --include-leased", 0, "Reverted 1 key.", "create  k/record", "leave   "+lock,
+		"Left out: 1 key (part of a lock or an election).", "--include-leased --prefix --rev=4 --yes --unchanged-since")
 	tl.expect(line+" -w json", 0, `"reverted":0`, `"lock":1,"leased":0`)
 	tl.expect(line+" --include-locks", 0, "create  "+lock, "Reverted 1 key.")
 }

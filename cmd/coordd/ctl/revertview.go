@@ -178,8 +178,8 @@ func (r *revertReport) preview(plan *revert.Plan) error {
 				"the change: without --include-locks, such keys are left.", keyCount(r.claims.changed))
 		}
 		if plan.Leased > 0 {
-			w.Line("The changes include %s with a lease. The owner of the lease may not expect that: %s leaves such keys.",
-				keyCount(plan.Leased), r.either("--skip-leased", "a load without --include-leased"))
+			w.Line("The changes include %s with a lease. The owner of the lease may not expect that.",
+				keyCount(plan.Leased))
 		}
 		r.left(w, plan)
 	})
@@ -208,6 +208,9 @@ func (r *revertReport) left(w *output.Lines, plan *revert.Plan) {
 	}
 	if r.claims.left > 0 {
 		w.Line("Left out: %s (%s).", keyCount(r.claims.left), mayBeClaim)
+	}
+	if plan.Counts[revert.Leased] > 0 {
+		w.Line("Keys with a lease belong to running programs. If none is a lock, --include-leased changes them, too.")
 	}
 	if plan.Counts[revert.LeaseEnded] > 0 && r.leasesHidden() {
 		w.Line("A lease also looks ended if isolation hides it from this user. " +

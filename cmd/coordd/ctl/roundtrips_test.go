@@ -103,7 +103,7 @@ func TestRoundTrips(t *testing.T) {
 			{"get /leased/ --prefix", 5, "t0999"},
 			{"txn", 5, "SUCCESS"},
 			{"del /leased/ --prefix", 5, "1000"},
-			{fmt.Sprintf("revert /leased/ --prefix --rev %d --yes", before), 50, "1,000"},
+			{fmt.Sprintf("revert /leased/ --prefix --include-leased --rev %d --yes", before), 50, "1,000"},
 			{"history /leased/ --prefix --limit 0", 60, "t0999"},
 			{"ls /folders/", 25, "t0999"},
 			{"ls /folders/ --count", 25, "30 /folders/t0999/"},

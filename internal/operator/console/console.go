@@ -130,7 +130,7 @@ type query struct {
 	Base     int64  `json:"base,string"`   // field Base of the preview
 	Rights   uint64 `json:"rights,string"` // field Rights of the preview
 
-	SkipLeased bool `json:"skipLeased"` // whether an undo leaves all keys with a lease
+	IncludeLeased bool `json:"includeLeased"` // whether an undo also changes keys with a lease
 }
 
 // page is a part of a list.

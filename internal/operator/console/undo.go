@@ -103,11 +103,11 @@ func (v *visit) revert(ctx context.Context, q *query, w http.ResponseWriter, dry
 		return err
 	}
 	u.request = revert.Request{
-		Revision:   q.Revision - 1,
-		Undo:       !q.Later,
-		SkipLeased: q.SkipLeased,
-		DryRun:     dryRun,
-		Reserve:    v.meter.take,
+		Revision:      q.Revision - 1,
+		Undo:          !q.Later,
+		IncludeLeased: q.IncludeLeased,
+		DryRun:        dryRun,
+		Reserve:       v.meter.take,
 	}
 	if q.Later {
 		u.request.Base = u.line.Base

@@ -23,8 +23,10 @@
 //     exists. That needs no history from before the preview.
 //   - A snapshot has the full names of keys. It is read in the namespace of the client. If a proxy may hide
 //     a namespace, the snapshot is read only if a key shows that the proxy has none.
+//   - A key that has or had a lease is left as it is, unless the request includes such keys, because any of them may
+//     be a lock. The exception is a permanent value that a TTL has replaced.
 //   - A key is attached to its old lease. If that has ended, the key is left as it is.
-//   - A key of a lock or an election is left as it is, unless the request includes such keys. Its session
+//   - A key of a lock or an election is left as it is, unless the request includes these, too. Its session
 //     would not learn of the write. It would block the queue with a restored key, or continue to work
 //     without a deleted one. The same holds for a key with a lease and no data, which may be the claim of a
 //     job, a shard or a leasing key. A key counts as such if its old or its current version does.

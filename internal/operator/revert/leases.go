@@ -13,10 +13,17 @@ func (r Request) skipReason(old, now *kvpb.KeyValue) Action {
 		return Kept
 	case !r.IncludeLocks && (r.isClaim(old) || r.isClaim(now)):
 		return Lock
-	case r.SkipLeased && (old.GetLease() != 0 || now.GetLease() != 0):
-		return Leased
 	}
 	return ""
+}
+
+// isLeased reports whether a key may belong to the owner of a lease. In a revert, a permanent value that a TTL has
+// replaced does not: its expiry is the mistake to undo. A dump does not show that the key was ever permanent.
+func (r Request) isLeased(old, now *kvpb.KeyValue) bool {
+	if old != nil && r.Given == nil {
+		return old.Lease != 0
+	}
+	return now.GetLease() != 0
 }
 
 // isClaim reports whether kv may give the owner of its lease an exclusive right. For a dump, the user has chosen to

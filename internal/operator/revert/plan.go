@@ -36,7 +36,7 @@ const (
 	LeaseEnded Action = "lease_ended" // the lease of the old version has ended
 	TooLarge   Action = "too_large"   // the cluster refuses a transaction with this key alone
 	Lock       Action = "lock"        // the key belongs to a lock or an election, or may be another claim
-	Leased     Action = "leased"      // the key has or had a lease, and the request skips such keys
+	Leased     Action = "leased"      // the key has or had a lease, without Request.IncludeLeased
 	Kept       Action = "kept"        // the key exists or has changed after the base, with Request.OnlyMissing
 )
 
@@ -69,10 +69,10 @@ type Request struct {
 	// Undo limits the revert to the keys that the revision after Revision has changed. That revision is
 	// the base, so all later changes stay. Base and Snapshot must not be set.
 	Undo bool
-	// IncludeLocks also reverts the keys of locks and elections, and other claims.
+	// IncludeLeased also reverts keys whose old or current version has a lease, except claims.
+	IncludeLeased bool
+	// IncludeLocks also reverts the keys of locks and elections, and other claims. It implies IncludeLeased.
 	IncludeLocks bool
-	// SkipLeased leaves all keys whose old or current version has a lease.
-	SkipLeased bool
 	// OnlyMissing only creates keys. It leaves each key that exists, also one that appears before its transaction.
 	OnlyMissing bool
 	// DryRun makes a plan that keeps no values, and cannot be applied.
@@ -101,7 +101,7 @@ type Plan struct {
 	Base     int64
 	// Counts has the number of keys for each action. Apply adds the keys that it leaves.
 	Counts map[Action]int64
-	// Leased is the number of changes whose key has a lease, before or after the change.
+	// Leased is the number of changes whose key may belong to the owner of a lease.
 	Leased int64
 	// Locks is the number of those whose key belongs to a lock or an election.
 	Locks int64
@@ -336,10 +336,13 @@ func (p *Plan) add(to *gob.Encoder, d Difference, o Observer) error {
 	old, now := d.Old, d.Now
 	c := changeTo(old, now)
 	d.Key = c.Key
+	leased := p.request.isLeased(old, now)
 	switch {
 	case d.Action != "":
 	case !p.alive(c.Lease):
 		d.Action = LeaseEnded
+	case leased && !p.request.IncludeLeased && !p.request.IncludeLocks:
+		d.Action = Leased
 	case c.Mod > p.Base, p.changed[string(c.Key)]:
 		d.Action = p.request.conflict()
 	default:
@@ -348,7 +351,7 @@ func (p *Plan) add(to *gob.Encoder, d Difference, o Observer) error {
 		} else if old == nil {
 			d.Action = Delete
 		}
-		if c.Lease != 0 || now.GetLease() != 0 {
+		if leased {
 			p.Leased++
 		}
 		if d.OfLock = p.request.isClaim(old) || p.request.isClaim(now); d.OfLock {

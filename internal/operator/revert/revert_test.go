@@ -286,7 +286,10 @@ func TestLeases(t *testing.T) {
 	c.set("k/alive", "old") // only the lease differs
 	_, err := c.other.Revoke(c.ctx, 1)
 	must.OK(t, err)
-	p := c.prepare(rev, 0)
+	c.left = map[string]Action{}
+	p, err := Prepare(c.ctx, Request{Keys: c.keys, Revision: rev, IncludeLeased: true}, c.observer())
+	must.OK(t, err)
+	defer p.Close()
 	_, err = c.other.Revoke(c.ctx, 2)
 	must.OK(t, err)
 	c.finish(p, map[string]string{"k/alive": "old", "k/plain": "old"}, map[string]Action{"k/before": LeaseEnded, "k/during": LeaseEnded})
@@ -356,18 +359,18 @@ func TestCompacted(t *testing.T) {
 	}
 }
 
-// The keys of locks are neither restored, changed nor deleted, unless the request says so.
+// Keys with a lease are neither restored, changed nor deleted, unless the request says so.
 func TestLocksAndLeasedKeys(t *testing.T) {
 	locks := map[string]Action{"k/released/4d": Lock, "k/negative/-1f": Lock, "k/election/4d": Lock, "k/acquired/4d": Lock, "k/detached/4d": Lock}
-	all := map[string]Action{"k/record": Leased, "k/new": Leased, "k/other/4e": Leased}
+	all := map[string]Action{"k/record": Leased, "k/new": Leased, "k/other/4e": Leased, "k/leader": Leased}
 	maps.Copy(all, locks)
 	for name, test := range map[string]struct {
 		request Request
 		left    map[string]Action
 	}{
-		"default":       {Request{}, locks},
-		"skip leased":   {Request{SkipLeased: true}, all},
-		"include locks": {Request{IncludeLocks: true}, map[string]Action{}},
+		"default":        {Request{}, all},
+		"include leased": {Request{IncludeLeased: true}, locks},
+		"include locks":  {Request{IncludeLocks: true}, map[string]Action{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := start(t, nil)
@@ -380,13 +383,16 @@ func TestLocksAndLeasedKeys(t *testing.T) {
 				c.set(key, "old", leased)
 			}
 			c.set("k/negative/-1f", "old", client.WithLease(-0x1f))
+			c.set("k/leader", "first", leased)
 			c.set("k/plain/0", "old")
+			c.set("k/expiring", "old")
 			want, r := c.values(), test.request
 			r.Keys, r.Revision = c.keys, c.clear()
-			for _, key := range []string{"k/election/4d", "k/acquired/4d", "k/new"} {
+			for _, key := range []string{"k/election/4d", "k/acquired/4d", "k/new", "k/expiring"} {
 				c.set(key, "new", leased)
 			}
 			c.set("k/detached/4d", "new")
+			c.set("k/leader", "second", client.WithLease(-0x1f))
 			now := c.values()
 			for key := range test.left {
 				if want[key] = now[key]; want[key] == "" {
@@ -418,7 +424,11 @@ func TestClaimsAreLeft(t *testing.T) {
 	c.set("k/registration", "address", leased)
 	old := c.clear()
 	putEmpty("k/claims/held", leased)
-	c.finish(c.prepare(old, 0),
+	c.left = map[string]Action{}
+	p, err := Prepare(c.ctx, Request{Keys: c.keys, Revision: old, IncludeLeased: true}, c.observer())
+	must.OK(t, err)
+	defer p.Close()
+	c.finish(p,
 		map[string]string{"k/jobs/released": "", "k/registration": "address", "k/claims/held": ""},
 		map[string]Action{"k/claims/released": Lock, "k/leasing/key": Lock, "k/claims/held": Lock})
 }

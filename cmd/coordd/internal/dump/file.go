@@ -164,7 +164,7 @@ func (f *File) Fill(r *revert.Request) {
 	r.Given = f.sorted.pairs
 	r.GivenCount = f.Keys
 	r.KeepExtra = f.keepExtra()
-	r.SkipLeased = !f.IncludeLeased
+	r.IncludeLeased = f.IncludeLeased
 }
 
 // Partial reports whether the file is a dump of only some ranges of its prefix.

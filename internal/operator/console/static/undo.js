@@ -53,12 +53,12 @@ async function run(route, query, signal, show) {
  */
 export function Undo({ prefix, revision, wrote, close }) {
   const [mode, setMode] = useState(modes[0]);
-  const [skipLeased, setSkipLeased] = useState(false);
+  const [includeLeased, setIncludeLeased] = useState(false);
   const [state, setState] = useState(/** @type {{running?: boolean, accepted?: Report, report?: Report}} */ ({}));
   const stop = useMemo(() => new AbortController(), []);
   useLayoutEffect(() => () => stop.abort(), []);
-  const later = mode === modes[1], query = { key: btoa(prefix), prefix: true, revision, later, skipLeased };
-  const preview = useLoad(`${mode} ${skipLeased}`, (signal, /** @type {(part: Report) => void} */ show) => run("preview", query, signal, show), { once: true });
+  const later = mode === modes[1], query = { key: btoa(prefix), prefix: true, revision, later, includeLeased };
+  const preview = useLoad(`${mode} ${includeLeased}`, (signal, /** @type {(part: Report) => void} */ show) => run("preview", query, signal, show), { once: true });
   const { running, report } = state, plan = state.accepted ?? preview.data; // a login loads a preview that the user has not accepted
   async function submit() {
     setState({ running: true, accepted: plan, report });
@@ -78,7 +78,7 @@ export function Undo({ prefix, revision, wrote, close }) {
       cancel=${running ? "Stop" : report ? "Close" : "Cancel"} guard=${running && "The undo stops, and the keys that it has already written keep their new values."}>
       ${!running && !report && html`
         <div><${Choice} label="Revisions" options=${modes} chosen=${mode} choose=${setMode} /></div>
-        <label class="check"><input type="checkbox" checked=${skipLeased} onChange=${() => setSkipLeased(!skipLeased)} />Leave all keys with a lease</label>`}
+        <label class="check"><input type="checkbox" checked=${includeLeased} onChange=${() => setIncludeLeased(!includeLeased)} />Also undo keys with a lease</label>`}
       ${later && html`<p>This makes ${prefix ? "the folder" : "the whole store"} what it was at revision ${String(BigInt(revision) - 1n)}.
         It undoes <b>all later changes</b>, and deletes the keys that were created since.</p>`}
       ${prefix && html`<${Notice}>
