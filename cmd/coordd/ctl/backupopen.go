@@ -135,7 +135,11 @@ func runOnCopy(cmd *cobra.Command, served *frozen.Copy, command []string) error 
 		return fmt.Errorf("command %q was killed because its parent process has died", command[0])
 	}
 	if r.Cut && !r.Asked {
-		terminal.Note(cmd, "Warning: processes that %q left behind were ended: wait for them in the command", command[0])
+		err := fmt.Errorf("processes that %q left behind were ended: wait for them in the command", command[0])
+		if r.Code == 0 {
+			return err
+		}
+		terminal.Note(cmd, "Warning: %v", err)
 	}
 	if !r.Asked && !served.Used() {
 		terminal.Note(cmd, "Warning: %q has sent no request to the copy, so its result says nothing about the backup. "+

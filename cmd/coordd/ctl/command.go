@@ -31,13 +31,6 @@ var errStubborn = fmt.Errorf("it was asked to end, but still ran after %v", stop
 // errSuspended is the reason for killing a command whose lock was not renewed because this process was suspended.
 var errSuspended = fmt.Errorf("%w while this process was suspended", concurrency.ErrSessionExpired)
 
-// lingering is the treatment of processes that outlive their command, such as a compressor of its output.
-type lingering struct {
-	// limit is the time after which these processes are asked to end.
-	limit time.Duration
-	fails bool // whether ending them turns a success into an error
-}
-
 // checkCommand returns an error if the program of a command does not exist, so that the user learns
 // it before waiting for the lock. An empty command is correct.
 func checkCommand(command []string) error {
@@ -72,9 +65,10 @@ func childProcess(cmd *cobra.Command, command, environ []string) *exec.Cmd {
 // underLock runs a command and returns its exit code as an error. When it returns, no process of
 // the command is left, or it has reported that. The command is killed when held ends, which is the
 // loss of the lock, or at the time of validUntil. When ctx ends, which is an interrupt by the user,
-// the command is asked to end.
+// the command is asked to end. Processes that outlive the command are ended after linger. That turns a success
+// into an error, unless linger is 0.
 func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobra.Command, command, env []string,
-	linger lingering,
+	linger time.Duration,
 ) error {
 	if ctx.Err() != nil {
 		return exit.OrInterrupted(ctx, ctx.Err())
@@ -85,7 +79,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 	c := childProcess(cmd, command, append(os.Environ(), env...))
 	limits := job.Limits{
 		ValidUntil: validUntil,
-		Linger:     linger.limit,
+		Linger:     linger,
 		Stop:       stopTime,
 		Kill:       killTime,
 	}
@@ -109,7 +103,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		err = fmt.Errorf("processes that %q left behind were ended, so their output may be incomplete: wait for them in the command, or raise --linger", command[0])
 	}
 	if err != nil {
-		if r.Code == 0 && linger.fails || !r.Cut {
+		if r.Code == 0 && linger > 0 || !r.Cut {
 			return err
 		}
 		terminal.Note(cmd, "Warning: %v", err)

@@ -33,7 +33,7 @@ type lockFlags struct {
 	limit  int64
 	delay  time.Duration
 	period time.Duration
-	linger lingering
+	linger time.Duration
 	wait   waitFlags
 
 	runTimeout time.Duration
@@ -44,8 +44,10 @@ func (f *lockFlags) check(s *pflag.FlagSet, command []string) error {
 	switch periodic := s.Changed("once-per"); {
 	case f.limit < 1 || f.delay < 0 || f.delay > 24*time.Hour:
 		return exit.Errorf(exit.Arguments, "bad --limit %d or --delay %v: want at least 1, and from 0 to 24h", f.limit, f.delay)
-	case f.linger.limit < 0:
-		return exit.Errorf(exit.Arguments, "--linger is %v: it must not be negative", f.linger.limit)
+	case f.linger < 0:
+		return exit.Errorf(exit.Arguments, "--linger is %v: it must not be negative", f.linger)
+	case s.Changed("linger") && len(command) == 0:
+		return cliargs.RefuseFlags(s, "without a command", "linger")
 	case f.runTimeout < 0 || f.runTimeout > 0 && len(command) == 0:
 		return exit.Errorf(exit.Arguments, "--run-timeout needs a command, and must not be negative")
 	case periodic && f.period < period.Min:
@@ -53,8 +55,6 @@ func (f *lockFlags) check(s *pflag.FlagSet, command []string) error {
 	case periodic && (len(command) == 0 || f.limit > 1):
 		return exit.Errorf(exit.Arguments, "--once-per needs a command, and does not work with --limit")
 	}
-	// Scripts for etcdctl expect the exit code of their command.
-	f.linger.fails = f.linger.limit > 0 && (s.Changed("linger") || f.period > 0)
 	return cmp.Or(f.wait.check(s), f.wait.exit(lockFailed, checkCommand(command)))
 }
 
@@ -66,8 +66,8 @@ A process that cannot be killed is reported, and the lock stays held while it ru
 are passed on as SIGTERM, and the lock is held until the command has ended. On a terminal, ^C, ^\ and ^Z go to the
 command. While it is suspended, the lock is not renewed: continue it within half of --ttl, or it may be killed.
 Processes that the command leaves behind may finish under the lock for the time of --linger. Then they are asked to end,
-with a warning. That is an error if --linger or --once-per is set, except with --linger 0. What still runs 10 s after it
-was asked to end is killed. Daemons, which leave both their parent and its session (setsid -f), are left alone.
+and lock fails. With --linger 0, they are asked at once, and that is no error. What still runs 10 s after it was asked
+to end is killed. Daemons, which leave both their parent and its session (setsid -f), are left alone.
 
 Do not kill lock-guard, the parent of the command. Processes can survive if lock is killed at the same time, or has
 inherited other children, as with > >(tee log). After a Linux machine wakes from sleep, the command can run without the
@@ -83,8 +83,8 @@ SIGTERM, the run counts as failed, and the exit code is 124. Avoid the program t
 into a daemon, and keeps a command in a script from prompting.
 
 The exit code is that of the command, or 128 plus the number of the signal that ended it. Without a command it is 0 after
-an interrupt. It is 1 if the lock is lost, 5 after an interrupt while waiting for the lock, and 6 if the command cannot
-be started.
+an interrupt. It is 1 if the lock is lost or a part of a successful command had to be ended, 5 after an interrupt while
+waiting for the lock, and 6 if the command cannot be started.
 
 With --try, --timeout or --exit-codes, a script can tell the outcomes apart. Choose codes that the command does not use:
   75  others hold the lock, and the command has not run
@@ -132,7 +132,7 @@ func newLock(s *settings) *cobra.Command {
 	c.Flags().Var(&f.holder, "holder", holderUsage)
 	c.Flags().DurationVar(&f.period, "once-per", 0, "skip the command if it has succeeded in this period, such as 1h or 1d")
 	c.Flags().DurationVar(&f.runTimeout, "run-timeout", 0, "maximum time for which the command may run; 0 for no limit")
-	c.Flags().DurationVar(&f.linger.limit, "linger", stopTime, "time to wait for processes that the command leaves behind")
+	c.Flags().DurationVar(&f.linger, "linger", stopTime, "time to wait for processes that the command leaves behind")
 	f.wait.register(c.Flags())
 	c.Flags().SetInterspersed(false) // flags after the name can belong to the command
 	return c
@@ -146,7 +146,7 @@ func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error)
 	}
 	name := args[0]
 	// Whoever types "lock list jobs" wants a listing, and must not run a program "jobs" under the lock "list".
-	if name == "list" && cmd.ArgsLenAtDash() != 0 && cmd.Root().Name() != "etcdctl" {
+	if name == "list" && cmd.ArgsLenAtDash() != 0 && !cliargs.IsEtcdctl(cmd) {
 		return "", nil, exit.Errorf(exit.Arguments, "lock has no sub-command list: `coordd locks NAME/` shows the holders "+
 			"and waiters of a lock. To acquire a lock with the name list, write: coordd lock -- list")
 	}
@@ -268,7 +268,7 @@ func (f lockFlags) withinTimeout(ctx context.Context, use func(context.Context) 
 
 // useLock runs the command under a lock, or prints the key and holds the lock.
 func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p *output.Printer,
-	m locker, session *concurrency.Session, command []string, linger lingering,
+	m locker, session *concurrency.Session, command []string, linger time.Duration,
 ) error {
 	r, err := c.Get(held, m.Key())
 	if err != nil {

@@ -93,6 +93,11 @@ func TestLockLingers(t *testing.T) {
 	tl.want("locks", 0, "failed")
 }
 
+func TestLockFailsIfItEndsPartOfItsJob(t *testing.T) {
+	testlong.Skip(t)
+	newTool(t).wantLock("m|sh|-c|sleep 600 >/dev/null 2>&1 &", 1, "may be incomplete")
+}
+
 func TestLockTimeoutOutlastsOutage(t *testing.T) {
 	testlong.Skip(t)
 	inLab(t, func(l *lab) {
