@@ -32,23 +32,36 @@ func newSnapshot(s *settings) *cobra.Command {
 		s.offline(offline.NewSnapshotRestore(files)), s.offline(offline.NewSnapshotConvert(files)))
 }
 
+// convertStep is the way to a snapshot for etcd if no member can confirm that it is current.
+const convertStep = "stop the members, and run coordd snapshot convert with the directories of a majority (--from)"
+
 func newSnapshotSave(s *settings) *cobra.Command {
-	var force bool
+	var force, stale bool
 	var etcd offline.ForEtcd
 	c := &cobra.Command{
 		Use:   "save <file>",
 		Short: "Save the data of one member to a file",
 		Long: "Saves the data of one member to a file. The file only appears when the data is complete and not damaged.\n" +
 			"The file - is the standard output. Pipes and devices are written to. --command-timeout does not limit the transfer.\n" +
-			"Of several endpoints, the command takes the first to confirm that it has all acknowledged writes.\n" +
-			"If the cluster has no quorum, name one member with --endpoints.\n\n" +
+			"The member must confirm that it has all acknowledged writes, except under the name etcdctl.\n" +
+			"Of several endpoints, the command takes the first that does.\n" +
+			"If the cluster has no quorum, name one member with --endpoints, and add --allow-stale.\n\n" +
 			"In a pipeline, use set -o pipefail, so that you notice a failure. Commands read snapshots from gzip, zstd, bzip2,\n" +
 			"zip and tar files, which they unpack into TMPDIR.",
 		Example: "  coordd snapshot save backup.db --endpoints m1:2379\n  coordd snapshot save - | zstd > backup.db.zst",
 		Args:    cliargs.Arguments(1, 1, "a file name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(s.endpoints) > 1 && cmd.Root().Name() != "etcdctl" {
-				endpoint, err := s.currentEndpoint(cmd)
+			if stale && etcd.Version != "" {
+				return exit.Errorf(exit.Arguments, "--allow-stale excludes --for-etcd, because etcd would use the "+
+					"missing revisions again: %s", convertStep)
+			}
+			unchecked := stale || cliargs.IsEtcdctl(cmd)
+			step := "without a quorum, name a single member with --endpoints, and add --allow-stale"
+			if etcd.Version != "" {
+				step = "without a quorum, " + convertStep
+			}
+			if len(s.endpoints) > 1 && !unchecked {
+				endpoint, err := s.currentEndpoint(cmd, step)
 				if err != nil {
 					return err
 				}
@@ -63,8 +76,10 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			}
 			warnOfMissingVolume(cmd, args[0])
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				if err := etcd.CatchUp(ctx, c, s.commandTimeout); err != nil {
-					return err
+				if !unchecked || etcd.Version != "" {
+					if err := s.confirmCurrent(ctx, c); err != nil {
+						return s.unconfirmed(err, step)
+					}
 				}
 				var version string
 				err := etcd.Write(ctx, cmd, args[0], func(path string) (err error) {
@@ -85,6 +100,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 	}
 	etcd.Register(c.Flags())
 	c.Flags().BoolVar(&force, "force", false, "save damaged data, too, if they are the only copy")
+	c.Flags().BoolVar(&stale, "allow-stale", false, "accept data that may lack acknowledged writes")
 	return c
 }
 
@@ -99,16 +115,31 @@ func warnOfMissingVolume(cmd *cobra.Command, path string) {
 	}
 }
 
+// confirmCurrent waits until the member of c has all writes that its cluster has acknowledged.
+func (s *settings) confirmCurrent(ctx context.Context, c *client.Client) error {
+	ctx, cancel := s.callContext(ctx)
+	defer cancel()
+	// The list is linearizable, and needs no permission for keys, which the role for backups lacks.
+	_, err := c.MemberList(ctx)
+	return err
+}
+
+// unconfirmed returns the error of the command for one of confirmCurrent. step says how to do without the confirmation.
+func (s *settings) unconfirmed(err error, step string) error {
+	switch status.Code(err) {
+	case codes.PermissionDenied, codes.InvalidArgument, codes.Unauthenticated: // the login has failed
+		return err
+	}
+	return fmt.Errorf("no member confirms that it has all acknowledged writes (%s): %w", step, s.advise(err))
+}
+
 // currentEndpoint returns the endpoint whose member first confirms that it has all acknowledged writes. So a member
-// that is down or cut off neither delays a backup nor makes it stale.
-func (s *settings) currentEndpoint(cmd *cobra.Command) (string, error) {
+// that is down or cut off does not delay a backup. For step, see unconfirmed.
+func (s *settings) currentEndpoint(cmd *cobra.Command, step string) (string, error) {
 	searching, found := context.WithCancel(cmd.Context())
 	defer found()
 	failures, err := each(s, cmd, false, func(_ context.Context, c *client.Client, _ string) (err error) {
-		ctx, cancel := context.WithTimeout(searching, s.commandTimeout)
-		defer cancel()
-		// The list is linearizable, and needs no permission for keys, which the role for backups lacks.
-		if _, err = c.MemberList(ctx); err == nil {
+		if err = s.confirmCurrent(searching, c); err == nil {
 			found()
 		}
 		return err
@@ -118,8 +149,7 @@ func (s *settings) currentEndpoint(cmd *cobra.Command) (string, error) {
 	} else if i := slices.Index(failures, nil); i >= 0 {
 		return s.endpoints[i], nil
 	}
-	return "", exit.OrInterrupted(cmd.Context(), fmt.Errorf("no member confirms that it has all acknowledged writes "+
-		"(without a quorum, name a single one with --endpoints): %w", s.advise(failures[0])))
+	return "", exit.OrInterrupted(cmd.Context(), s.unconfirmed(failures[0], step))
 }
 
 // save receives a snapshot into the file at path, or into the standard output if path is "-". It

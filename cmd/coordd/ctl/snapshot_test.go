@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -135,4 +136,32 @@ func TestSnapshotStatusShowsPeerURLs(t *testing.T) {
 			l.t.Errorf("exit %d: %q", code, out)
 		}
 	})
+}
+
+func TestNoCommandPassesDamagedSnapshot(t *testing.T) {
+	testlong.Skip(t)
+	tl := newTool(t)
+	t.Chdir(tl.dir)
+	tl.expect("put k CANARY", 0)
+	tl.expect("snapshot save good.db", 0)
+	good := must.Get(os.ReadFile("good.db"))(t)
+	data := good[:len(good)-sha256.Size]
+	changed := bytes.ReplaceAll(data, []byte("CANARY"), []byte("BANARY"))
+	sum := sha256.Sum256(changed)
+	for name, content := range map[string][]byte{
+		"before-saving.db": slices.Concat(changed, sum[:]),
+		"checksum.db":      slices.Concat(data, sum[:]),
+		"cut.db":           good[:len(good)-1],
+	} {
+		must.OK(t, os.WriteFile(name, content, 0o600))
+		for _, line := range []string{
+			"snapshot status FILE", "snapshot status FILE --peer-urls", "snapshot verify FILE", "check data FILE",
+			"hashkv FILE", "snapshot restore FILE --data-dir new", "snapshot convert FILE etcd.db --for-etcd 3.6",
+			"backup open FILE -- true", "revert k --dry-run --from-snapshot FILE",
+		} {
+			tl.expect(strings.Replace(line, "FILE", name, 1), exit.Failed)
+		}
+	}
+	must.OK(t, os.WriteFile("db", data, 0o600)) // as the data file of a member
+	tl.expect("snapshot status db", 0)
 }

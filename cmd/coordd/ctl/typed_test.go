@@ -37,7 +37,9 @@ func TestValuesAsTyped(t *testing.T) {
 	}
 	tl.want("get|a|--endpoints=a:1;b:1", exit.Arguments, "commas")
 	tl.want("get|a|--rev=2\r", 0, "a\nb\n")
-	tl.want("get|a|--rev=09", exit.Arguments, "leading zero")
+	for _, args := range []string{"get|a|--rev=09", "get|a|--limit=010", "revert|a|--rev=010|--yes"} {
+		tl.want(args, exit.Arguments, "leading zero")
+	}
 	tl.want("lease|grant|1m", 0, "TTL(60s)")
 	tl.want("lease|grant|060", 0, "TTL(60s)")
 	tl.want("compaction|1,000", exit.Arguments, "separators")
@@ -52,13 +54,6 @@ func TestValuesAsTyped(t *testing.T) {
 func TestDoubtfulValuesKeepTheirMeaning(t *testing.T) {
 	tl := newTool(t)
 	t.Chdir(tl.dir)
-	for i := range 10 {
-		tl.want(fmt.Sprintf("put|k%d|v", i), 0, "OK")
-	}
-	out, warning, code := tl.run(t.Context(), "", "get", "k", "--prefix", "--print-value-only", "--limit=010")
-	if code != 0 || out != strings.Repeat("v\n", 8) || strings.Count(warning, "010 is octal") != 1 {
-		t.Errorf("exit code %d, output %q, warning %q", code, out, warning)
-	}
 	for _, name := range []string{`backup "daily"`, " a", "b\r"} {
 		tl.want("snapshot|save|"+name, 0, "begins or ends with")
 		if out := tl.want("snapshot|status|"+name, 0, ""); strings.Contains(out, "Warning") {
@@ -187,5 +182,50 @@ func TestRevertMarksLocks(t *testing.T) {
 	}
 	if out := tl.want(revert+"|-wjson", 0, `"lock":true`); strings.Count(out, `"lock":true`) != 1 {
 		t.Errorf("got %s", out)
+	}
+}
+
+func TestEtcdctlRefusesOctal(t *testing.T) {
+	root := Etcdctl("3.7.0")
+	get, _, err := root.Find([]string{"get"})
+	must.OK(t, err)
+	for _, flag := range []string{"--rev=010", "--max-recv-bytes=010"} {
+		if err := get.ParseFlags([]string{flag}); err == nil || !strings.Contains(err.Error(), "leading zero") {
+			t.Errorf("%s: %v", flag, err)
+		}
+	}
+}
+
+// An unset variable in a script does not select all keys.
+func TestEmptyPrefixIsRefused(t *testing.T) {
+	tl := newTool(t)
+	tl.want("put|a|1", 0, "OK")
+	tl.want("put|b|1", 0, "OK")
+	tl.want("role|add|r", 0, "created")
+	tl.want("del||--prefix", exit.Arguments, "--from-key ''")
+	tl.want("revert||--prefix|--rev=1|--yes", exit.Arguments, "--all")
+	tl.want("role|grant-permission|r|read||--prefix", exit.Arguments, "--from-key ''")
+
+	tl.want("role|grant-permission|r|read||--from-key", 0, "updated")
+	tl.want("revert|a|--all|--rev=2|--yes", exit.Arguments, "no key with --all")
+	tl.want("revert|--all|--rev=2|--dry-run", 0, "coordd revert --all --command-timeout=1m0s --rev=2 --unchanged-since=3")
+	tl.want("revert|--all|--rev=2|--yes", 0, "Reverted 1 key")
+	tl.want("del||--from-key", 0, "1\n")
+	tl.want("revert||--prefix|--only-missing|--rev=3|--yes", 0, "Reverted 2 keys")
+}
+
+func TestFlagsWithoutEffectAreRefused(t *testing.T) {
+	tl := newTool(t)
+	t.Chdir(tl.dir)
+	tl.want("snapshot|save|s.db", 0, "saved")
+	for _, args := range []string{
+		"lock|--linger=1s|m", "elect|--listen|--ttl=5|e", "watch|-i|--prefix", "watch|-i|k",
+		"locks|--forget|--limit=1|j", "doctor|--data-dir=data|--service-prefix=p", "check|data|s.db|--wal-dir=w",
+		"backup|verify|a|--latest|--rev=2", "backup|open|s.db|--identity-file=i",
+	} {
+		_, out, code := tl.run(t.Context(), "", strings.Split(args, "|")...)
+		if code != exit.Arguments || !strings.Contains(out, "no effect") {
+			t.Errorf("%s: exit code %d: %s", args, code, out)
+		}
 	}
 }

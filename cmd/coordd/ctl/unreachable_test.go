@@ -33,7 +33,7 @@ del k
 txn
 compaction 1
 watch k
-watch k -i
+watch -i
 + status
 + doctor
 + top
@@ -74,7 +74,8 @@ downgrade validate 3.6
 downgrade enable 3.6
 downgrade cancel
 + defrag
-+ snapshot save FILE
+snapshot save FILE
++ snapshot save FILE --allow-stale
 lock a
 locks
 elect a b

@@ -25,9 +25,15 @@ func TestSaveChoosesACurrentMember(t *testing.T) {
 		l.want("snapshot save "+file, 0, "member at m2:2379")
 		l.want("snapshot status -w json "+file, 0, `"revision":2`)
 
+		l.want("snapshot save "+file+" --endpoints m1:2379", exit.Failed, "all acknowledged writes", "--allow-stale")
+		l.want("snapshot status -w json "+file, 0, `"revision":2`)
+
 		l.stop("m2", "m3")
-		l.want("snapshot save "+file, exit.Failed, "name a single one")
-		l.want("snapshot save "+file+" --endpoints m1:2379", 0)
+		l.want("snapshot save "+file, exit.Failed, "name a single member")
+		l.want("snapshot save "+file+" --allow-stale", exit.Arguments, "give one with --endpoints")
+		l.want("snapshot save "+file+" --endpoints m1:2379 --allow-stale --for-etcd 3.6", exit.Arguments, "convert")
+		l.want("snapshot save "+file+" --endpoints m1:2379 --allow-stale", 0)
+		l.want("snapshot status -w json "+file, 0, `"revision":1`)
 	})
 }
 

@@ -26,7 +26,7 @@ func NeedsHashes(d *coorddpb.DescribeResponse) bool {
 func (e *exam) dataDiffer() {
 	var next []Step
 	for _, m := range e.those(func(m *member) bool { return m.Report != nil && m.votes() }) {
-		save := e.at(m.endpoint(), "snapshot", "save", "member-"+hex(m.id)+".db")
+		save := e.saveOwn(m.endpoint(), "member-"+hex(m.id)+".db")
 		next = append(next, Step{"Before any change, save a snapshot of " + m.name + ":", save})
 	}
 	if down := e.those(func(m *member) bool { return m.Report == nil }); len(down) > 0 {

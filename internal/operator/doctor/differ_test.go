@@ -28,7 +28,7 @@ func TestRemovalsKeepTheRightData(t *testing.T) {
 	for _, data := range []string{"ab", "abc", "abbc", "abcc", "aabb", "abbcc", "abcbcbc", "abccddd"} {
 		steps := Examine([]Answer{differing(data)}, nil)[0].Next
 		for i := range data {
-			want := fmt.Sprintf("coordd snapshot save member-%d.db --endpoints m%[1]d", i+1)
+			want := fmt.Sprintf("coordd snapshot save member-%d.db --allow-stale --endpoints m%[1]d", i+1)
 			if steps[i].Command != want {
 				t.Errorf("%s: step %d is %q, want %q", data, i, steps[i], want)
 			}

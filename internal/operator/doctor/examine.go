@@ -297,8 +297,13 @@ func (e *exam) at(endpoints []string, args ...string) string {
 	return keytext.Command(slices.Concat([]string{"coordd"}, args, e.flags)...)
 }
 
-// save returns the command that saves a snapshot, which accepts only one endpoint.
-func (e *exam) save(file string) string { return e.at(first(e.endpoints), "snapshot", "save", file) }
+// save returns the command that saves a snapshot with all acknowledged writes.
+func (e *exam) save(file string) string { return e.command("snapshot", "save", file) }
+
+// saveOwn returns the command that saves the data of one member, also if its cluster has no quorum.
+func (e *exam) saveOwn(endpoint []string, args ...string) string {
+	return e.at(endpoint, slices.Concat([]string{"snapshot", "save"}, args, []string{"--allow-stale"})...)
+}
 
 // first returns a list with the first item of another one, if that has any.
 func first[T any](list []T) []T { return list[:min(len(list), 1)] }

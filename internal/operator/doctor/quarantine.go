@@ -55,7 +55,7 @@ func (e *exam) conflictSteps(kind advice.Kind, m *member) []Step {
 		Container: e.container(m),
 		Rejoin:    e.onMachine(m, "rejoin"),
 		Rebuild:   e.onMachine(m, "rebuild"),
-		Save:      e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "cluster-"+m.argument()+".db"),
+		Save:      e.saveOwn(first(m.Member.GetClientURLs()), "cluster-"+m.argument()+".db"),
 		Archive: advice.ConflictArchive{
 			Exists:   m.archive() != nil,
 			Restores: m.archive().GetRestores(),

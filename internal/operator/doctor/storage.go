@@ -223,7 +223,7 @@ func (e *exam) integrity() {
 					"compact the history, if you know their values (docs/integrity.md#no-member-has-an-intact-copy)."},
 				{
 					"To keep a copy of its data (the copy does not mark the wrong values):",
-					e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db"),
+					e.saveOwn(first(m.Member.GetClientURLs()), "--force", "damaged-"+m.argument()+".db"),
 				},
 			}
 			next = append(next, e.rebuildSteps("To use the archive or a backup instead")...)

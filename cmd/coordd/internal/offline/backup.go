@@ -64,7 +64,11 @@ func newBackupVerify(s *Settings) *cobra.Command {
 		if err := s.TextOrJSON(); err != nil {
 			return err
 		}
-		if !*latest && !at.Given && !cmd.Flags().Changed("rev") && !cmd.Flags().Changed("position") {
+		chosen := at.Given || cmd.Flags().Changed("rev") || cmd.Flags().Changed("position")
+		if err := cliargs.RefuseFlags(cmd.Flags(), "with --at, --rev or --position", "latest"); err != nil && chosen {
+			return err
+		}
+		if !*latest && !chosen {
 			return s.verifyArchive(cmd, &from, args[0])
 		}
 		a, plan, err := from.Choose(cmd, args[0], at, *revision)
@@ -174,8 +178,6 @@ func newBackupRestore(s *Settings) *cobra.Command {
 	revision := f.Int64("rev", 0, "restore this revision")
 	file := f.String("to-snapshot", "", "write a snapshot to this file, instead of a data directory")
 	f.BoolVar(&from.force, "force", false, "accept a replay that differs from the checksums of the leader")
-	f.Bool("skip-hash-check", false, "accepted for scripts, without effect")
-	f.Lookup("skip-hash-check").Hidden = true
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		own, url, err := restoreSource(cmd, args, &to.settings, &from)
 		if err != nil {

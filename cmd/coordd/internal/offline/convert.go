@@ -8,15 +8,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
@@ -171,28 +166,6 @@ func copySource(cmd *cobra.Command, from []datadir.Dir, path string) error {
 		return exit.Errorf(exit.Failed, "%w; for a data file, name its data directory", err)
 	}
 	return exit.OfFile(err)
-}
-
-// CatchUp waits until the member has everything that its cluster has acknowledged, if the snapshot is for etcd.
-// Unlike a restore of coordd, etcd would use the missing revisions again.
-func (e *ForEtcd) CatchUp(ctx context.Context, c *client.Client, timeout time.Duration) error {
-	if e.Version == "" {
-		return nil
-	}
-	if timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
-	_, err := c.Get(ctx, "any", client.WithCountOnly())
-	if errors.Is(err, errs.ErrPermissionDenied) { // the role for backups permits no keys
-		_, err = c.MemberList(ctx)
-	}
-	if code := status.Code(err); err == nil || code == codes.PermissionDenied || code == codes.InvalidArgument || code == codes.Unauthenticated {
-		return err
-	}
-	return exit.Errorf(exit.Failed, "cannot confirm that the member has all acknowledged writes: %v; use a voter that has a leader, "+
-		"or stop the members and run coordd snapshot convert with the directories of a majority (--from)", err)
 }
 
 // warnOfLockout warns if no administrator could log in to an etcd with the data file at path.

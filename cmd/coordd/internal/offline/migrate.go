@@ -25,7 +25,7 @@ func NewMigrate(s *Settings) *cobra.Command {
 			if dir == "" || target == "" {
 				return exit.Errorf(exit.Arguments, "set both --data-dir and --target-version")
 			}
-			st, err := s.fileStatus(cmd.Context(), dir)
+			st, err := fileStatus(cmd, dir, s.openIntact)
 			if err != nil {
 				return err
 			}

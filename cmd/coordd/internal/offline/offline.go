@@ -54,23 +54,60 @@ func open(ctx context.Context, path string, timeout time.Duration) (*snapshot.Fi
 	return f, exit.OfFile(err)
 }
 
+// opener opens a snapshot or a data file for a command.
+type opener func(cmd *cobra.Command, path string) (*snapshot.File, error)
+
+// openChecked is an opener that fails if the data are damaged. It ignores the checksum at the end of a snapshot.
+func (s *Settings) openChecked(cmd *cobra.Command, path string) (*snapshot.File, error) {
+	f, err := open(cmd.Context(), path, s.lockTimeout)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.Check(cmd.Context()); err != nil {
+		_ = f.Close() // it was only read
+		return nil, exit.OrInterrupted(cmd.Context(), err)
+	}
+	return f, nil
+}
+
+// openIntact is like openChecked, but also verifies the checksum if the file has one. A member's data file has none.
+func (s *Settings) openIntact(cmd *cobra.Command, path string) (*snapshot.File, error) {
+	f, err := s.openChecked(cmd, path)
+	if err != nil || IsMemberDirectory(path) {
+		return f, err
+	}
+	if err := verifySum(cmd, path); err != nil && !errors.Is(err, snapshot.ErrNoChecksum) {
+		_ = f.Close() // it was only read
+		return nil, err
+	}
+	return f, nil
+}
+
+// verifySum compares the checksum of a snapshot with its data, and shows the progress.
+func verifySum(cmd *cobra.Command, path string) error {
+	p := terminal.NewProgress(cmd)
+	defer p.End()
+	return exit.OrInterrupted(cmd.Context(), exit.OfFile(snapshot.Verify(cmd.Context(), path, p.Update)))
+}
+
 // fileStatus returns the status of a snapshot or a data file.
-func (s *Settings) fileStatus(ctx context.Context, path string) (snapshot.Status, error) {
-	f, err := open(ctx, path, s.lockTimeout)
+func fileStatus(cmd *cobra.Command, path string, open opener) (snapshot.Status, error) {
+	f, err := open(cmd, path)
 	if err != nil {
 		return snapshot.Status{}, err
 	}
 	defer f.Close() // it was only read, so an error loses nothing
-	st, err := f.Status(ctx)
-	return st, exit.OrInterrupted(ctx, err)
+	st, err := f.Status(cmd.Context())
+	return st, exit.OrInterrupted(cmd.Context(), err)
 }
 
 // NewSnapshotStatus returns the command snapshot status.
 func NewSnapshotStatus(s *Settings) *cobra.Command {
 	c := &cobra.Command{
-		Use:     "status <file>",
-		Short:   "Show what a snapshot contains",
-		Long:    "Shows the hash of a snapshot, its revision, the number of keys, the size and the version of the format.",
+		Use:   "status <file>",
+		Short: "Show what a snapshot contains",
+		Long: "Shows the hash of a snapshot, its revision, the number of keys, the size and the version of the\n" +
+			"format. It fails if the file is damaged.",
 		Example: "  coordd snapshot status backup.db -w table",
 		Args:    cliargs.Arguments(1, 1, "a file name"),
 	}
@@ -80,7 +117,7 @@ func NewSnapshotStatus(s *Settings) *cobra.Command {
 		if *peers {
 			return s.showPeerURLs(cmd, plain)
 		}
-		st, err := s.fileStatus(cmd.Context(), plain)
+		st, err := fileStatus(cmd, plain, s.openIntact)
 		if err != nil {
 			return err
 		}
@@ -94,7 +131,7 @@ func (s *Settings) showPeerURLs(cmd *cobra.Command, path string) error {
 	if err := s.TextOrJSON(); err != nil {
 		return err
 	}
-	f, err := open(cmd.Context(), path, s.lockTimeout)
+	f, err := s.openIntact(cmd, path)
 	if err != nil {
 		return err
 	}
@@ -143,13 +180,10 @@ func NewSnapshotVerify(s *Settings) *cobra.Command {
 	}
 	s.RegisterLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, file, plain string) error {
-		p := terminal.NewProgress(cmd)
-		err := snapshot.Verify(cmd.Context(), plain, p.Update)
-		p.End()
-		if err != nil {
-			return exit.OrInterrupted(cmd.Context(), exit.OfFile(err))
+		if err := verifySum(cmd, plain); err != nil {
+			return err
 		}
-		return s.check(cmd, file, plain)
+		return s.check(cmd, file, plain, s.openChecked)
 	})
 	return c
 }
@@ -172,7 +206,10 @@ func NewCheckData(s *Settings) *cobra.Command {
 			d := datadir.Dir{Root: args[0], WAL: *walDir}
 			return adviseRejoin(d, s.checkMember(cmd, d))
 		}
-		return onSnapshot(s.check)(cmd, args)
+		if err := cliargs.RefuseFlags(cmd.Flags(), "without a data directory", "wal-dir"); err != nil {
+			return err
+		}
+		return Unpacked(cmd, args[0], func(plain string) error { return s.check(cmd, args[0], plain, s.openIntact) })
 	}
 	return data
 }
@@ -203,22 +240,14 @@ func (s *Settings) checkMember(cmd *cobra.Command, d datadir.Dir) error {
 	} else {
 		terminal.Note(cmd, "the WAL in %s is correct up to entry %d", d.WALDir(), last)
 	}
-	return s.check(cmd, d.Root, d.Root)
+	return s.check(cmd, d.Root, d.Root, s.openChecked)
 }
 
 // check reads all data of a file from its [Unpacked] path, and prints what it has found.
-func (s *Settings) check(cmd *cobra.Command, path, plain string) error {
-	f, err := open(cmd.Context(), plain, s.lockTimeout)
+func (s *Settings) check(cmd *cobra.Command, path, plain string, open opener) error {
+	st, err := fileStatus(cmd, plain, open)
 	if err != nil {
 		return err
-	}
-	defer f.Close() // it was only read, so an error loses nothing
-	if err := f.Check(cmd.Context()); err != nil {
-		return exit.OrInterrupted(cmd.Context(), err)
-	}
-	st, err := f.Status(cmd.Context())
-	if err != nil {
-		return exit.OrInterrupted(cmd.Context(), err)
 	}
 	v := snapshotView(st)
 	v.Simple = func(w *output.Lines) {
@@ -240,7 +269,7 @@ func NewHashKV(s *Settings) *cobra.Command {
 	rev := c.Flags().Int64("rev", 0, "revision up to which to hash; 0 = the last one")
 	s.RegisterLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, _, plain string) error {
-		f, err := open(cmd.Context(), plain, s.lockTimeout)
+		f, err := s.openIntact(cmd, plain)
 		if err != nil {
 			return err
 		}
@@ -291,7 +320,8 @@ func NewSnapshotRestore(s *Settings) *cobra.Command {
 	var to restoreFlags
 	c.Args = to.settings.arguments("a file name", false)
 	to.register(f)
-	noSum := f.Bool("skip-hash-check", false, "accept a file without a checksum, such as the data file of a stopped member")
+	noSum := f.Bool("skip-hash-check", false,
+		"accept a file whose checksum is wrong or missing, such as the data file of a stopped member")
 	force := f.Bool("force", false, "restore a damaged snapshot, if it is the only copy; keys and values may be wrong")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		own, err := to.settings.load(cmd, args)

@@ -121,6 +121,9 @@ func (o *SourceFlags) write(cmd *cobra.Command, source, path string) error {
 				"and read earlier states of the copy with `get --rev` or `history`", flag, source)
 		}
 	}
+	if err := cliargs.RefuseFlags(cmd.Flags(), "without an archive", "identity-file"); err != nil {
+		return err
+	}
 	if info.IsDir() {
 		return o.extract(cmd, source, path)
 	}
