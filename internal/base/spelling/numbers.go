@@ -23,19 +23,11 @@ func trim(text string) string {
 }
 
 var (
-	leadingZero = regexp.MustCompile(`^[+-]?0+([89]|[1-9]\d+)$`) // other numbers with a zero are equal in both bases
+	// leadingZero matches the numbers that mean something else in octal than in decimal.
+	leadingZero = regexp.MustCompile(`^[+-]?0[0_]*([89]|[1-9][\d_]+)$`)
 	grouped     = regexp.MustCompile(`^[+-]?\d{1,3}([,.'’\p{Zs}]\d{2,3})+$`)
 	exponent    = regexp.MustCompile(`^[+-]?\d+([.,]\d+)?[eE][+-]?\d+$`)
 )
-
-// Octal returns a warning if a leading zero changes the value of a number that Go's flags accept, and otherwise "".
-func Octal(text string) string {
-	n, err := strconv.ParseInt(text, 0, 64)
-	if err != nil || !leadingZero.MatchString(text) {
-		return ""
-	}
-	return fmt.Sprintf("%s is octal because of its leading zero, and means %d", text, n)
-}
 
 // Int returns a whole number. It may have a prefix such as 0x, and underscores.
 func Int(text string) (int64, error) {

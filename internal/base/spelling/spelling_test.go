@@ -27,6 +27,7 @@ func TestNumbers(t *testing.T) {
 	check(t, spelling.Number("rev"), map[string]string{
 		"0": "0", "-1": "-1", "+5": "5", " 12\r": "12", "\ufeff12": "12", "0x10": "16", "1_000": "1000", "007": "7",
 		"010": "!leading zero", "09": "!leading zero", "1,000": "!separators", "1.000": "!separators",
+		"0_10": "!leading zero", "01_000": "!leading zero",
 		"1\u202f000": "!separators", "1.2E+13": "!rounded", "9223372036854775808": "!at most", "": "!whole", "5s": "!whole",
 	})
 	check(t, spelling.Number("quota-backend-bytes"), map[string]string{
