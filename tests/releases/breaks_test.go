@@ -22,6 +22,12 @@ type intendedBreak struct {
 // edit replaces each occurrence of a text in a file.
 type edit struct{ file, old, new string }
 
+// The manual's test of a lost lock has these conditions for failing.
+const (
+	ranTwice = "if err != nil || runs != 2 {"
+	ranOnce  = "if !errors.Is(err, concurrency.ErrLost) || runs != 1 {"
+)
+
 // breaks lists all intended breaks since the previous release.
 var breaks = []intendedBreak{
 	{
@@ -48,6 +54,31 @@ var breaks = []intendedBreak{
 		step:  "In package `snapshot`",
 		edits: []edit{{"snapshot/example_test.go", "snapshot.VerifyContext(", "snapshot.Verify("}},
 	},
+	{
+		step: "`WithLock` calls its function once",
+		edits: []edit{
+			{"docs/go.md", ranTwice, ranOnce},
+			{"tests/manual/go_test.go", ranTwice, ranOnce},
+		},
+	},
+	{step: "`revert` and the console's undo skip keys", gone: []string{"coordd revert --skip-leased"}},
+	{step: "A keeper's `Done` closes"},
+	{step: "A mirror returns `ErrExtraKeys`"},
+	{step: "`make-mirror` and Go mirrors stop"},
+	{step: "Mirrors skip keys"},
+	{step: "A member refuses a configuration file"},
+	{step: "Settings and flags refuse a number"},
+	{step: "`coordd snapshot save` fails unless"},
+	{step: "`snapshot status`, `hashkv`"},
+	{step: "`lock` and `backup open` fail"},
+	{step: "`del`, `role grant-permission` and `revert` refuse"},
+	{step: "`txn` refuses text"},
+	{step: "Commands refuse a flag that has no effect"},
+	{step: "A transaction without operations"},
+	{step: "Under `/v3/`, a request with an unknown field"},
+	{step: "`/v1/kv/` refuses a parameter"},
+	{step: "The event stream of `/v1/kv/` ends"},
+	{step: "Over HTTP, a request that is too large"},
 	{step: "`Update` of `client/typed` changes only"},
 	{step: "`Update` fails, and writes nothing"},
 	{step: "gRPC codecs that your program has registered"},

@@ -134,7 +134,7 @@ func (f *rebuiltFolder) othersJoin(t *testing.T, want archivedState) {
 func (f *rebuiltFolder) keepsOldFiles(t *testing.T, want []string) {
 	first := f.Members[0]
 	must.Get(connect(t, nil, "root", first.ClientURL).Delete(t.Context(), "", clientv3.WithPrefix()))(t)
-	run(t, cluster.Program(t), as("root", first.ClientURL, "revert", "", "--prefix", "--from-snapshot", keptFiles(t, first), "--yes")...)
+	run(t, cluster.Program(t), as("root", first.ClientURL, "revert", "--all", "--include-leased", "--from-snapshot", keptFiles(t, first), "--yes")...)
 	wantSame(t, valuesOf(t, "root", first.ClientURL), want)
 }
 
