@@ -210,8 +210,10 @@ func (p *Proxy) relay(ctx context.Context, g grpc.ServerStream, name string, m *
 // without a leader must refuse them. Then the proxy tries another member.
 func (p *Proxy) outgoing(ctx context.Context, req any) context.Context {
 	out := callerOf(ctx).outgoing(ctx)
-	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
-		out = metadata.AppendToOutgoingContext(out, headers.AcceptDamage, "true")
+	for _, key := range []string{headers.AcceptDamage, headers.RequireCurrent} {
+		if slices.Contains(metadata.ValueFromIncomingContext(ctx, key), "true") {
+			out = metadata.AppendToOutgoingContext(out, key, "true")
+		}
 	}
 	for _, key := range []string{protocol.APIVersion, headers.User, headers.Password} {
 		if v := metadata.ValueFromIncomingContext(ctx, key); len(v) > 0 {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
@@ -285,5 +286,13 @@ func TestChecksAreNotReused(t *testing.T) {
 		if seen := h.seen.Load(); seen != 1 {
 			t.Fatalf("a watcher would begin after revision %d, but the cluster is at 1", seen)
 		}
+	}
+}
+
+func TestRequirementOfCurrentSnapshotReachesMember(t *testing.T) {
+	in := metadata.NewIncomingContext(t.Context(), metadata.Pairs(headers.RequireCurrent, "true"))
+	out, _ := metadata.FromOutgoingContext(new(Proxy).outgoing(in, new(rpcpb.SnapshotRequest)))
+	if got := out.Get(headers.RequireCurrent); len(got) != 1 || got[0] != "true" {
+		t.Errorf("the member gets %q", got)
 	}
 }

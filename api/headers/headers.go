@@ -11,6 +11,9 @@ const (
 	// AcceptDamage, with the value "true" in a call of Snapshot, asks for the data even if they are damaged.
 	// Without it, such a call fails with the code DataLoss.
 	AcceptDamage = "coordd-accept-damage"
+	// RequireCurrent, with the value "true" in a call of Snapshot, makes the member first wait until it has all
+	// acknowledged writes. An earlier call cannot prove that, because a proxy may pass each call to another member.
+	RequireCurrent = "coordd-require-current"
 	// User, in a call of the service Diagnostics, names the caller instead of a token. A login needs a quorum, and
 	// these calls do not.
 	User = "coordd-user-bin"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/protocol"
@@ -109,6 +110,28 @@ func TestCutOffRefusesByCaller(t *testing.T) {
 		}
 		wantText(t, get(true), "")
 	})
+}
+
+// behindNode is a member that cannot confirm that it is current.
+type behindNode struct{ Node }
+
+func (n behindNode) MemberList(ctx context.Context, linearizable bool) ([]*rpcpb.Member, error) {
+	if linearizable {
+		return nil, errs.ErrTimeout
+	}
+	return n.Node.MemberList(ctx, false)
+}
+
+func TestSnapshotIsCurrentOnRequest(t *testing.T) {
+	s := serve(t, func(c *Config) { c.Node = behindNode{c.Node} })
+	for required, want := range map[string]string{"true": errs.ErrTimeout.Error(), "false": ""} {
+		ctx := with(t, headers.RequireCurrent, required)
+		stream, err := services.NewMaintenanceClient(s.conn).Snapshot(ctx, &rpcpb.SnapshotRequest{}, plainType)
+		if err == nil {
+			_, err = stream.Recv()
+		}
+		wantText(t, err, want)
+	}
 }
 
 // Calls wait within the limit of their client. Then they are served or refused.

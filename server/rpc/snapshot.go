@@ -83,6 +83,11 @@ func (s *MaintenanceService) Snapshot(
 // openSnapshot opens a snapshot. Damaged data are refused unless the client asks for them, because their SHA-256
 // would be correct.
 func (s *MaintenanceService) openSnapshot(ctx context.Context) (*backend.Snapshot, error) {
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.RequireCurrent), "true") {
+		if _, err := s.node.MemberList(ctx, true); err != nil {
+			return nil, err
+		}
+	}
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
 		return s.node.Snapshot(ctx)
 	}

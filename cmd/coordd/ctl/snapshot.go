@@ -80,6 +80,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 					if err := s.confirmCurrent(ctx, c); err != nil {
 						return s.unconfirmed(err, step)
 					}
+					ctx = metadata.AppendToOutgoingContext(ctx, headers.RequireCurrent, "true")
 				}
 				var version string
 				err := etcd.Write(ctx, cmd, args[0], func(path string) (err error) {
@@ -115,7 +116,8 @@ func warnOfMissingVolume(cmd *cobra.Command, path string) {
 	}
 }
 
-// confirmCurrent waits until the member of c has all writes that its cluster has acknowledged.
+// confirmCurrent waits until the member of c has all writes that its cluster has acknowledged. It is the only proof with
+// etcd, which ignores [headers.RequireCurrent].
 func (s *settings) confirmCurrent(ctx context.Context, c *client.Client) error {
 	ctx, cancel := s.callContext(ctx)
 	defer cancel()
