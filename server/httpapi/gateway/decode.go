@@ -50,8 +50,8 @@ func harmless(request proto.Message) bool {
 // any. The kind must have no lists of messages, and must not contain itself.
 func knownFields(object []byte, kind protoreflect.MessageDescriptor) (known []byte, changed bool) {
 	var members map[string]jsontext.Value
-	if json.Unmarshal(object, &members) != nil {
-		return object, false // protojson says what is wrong
+	if json.Unmarshal(object, &members) != nil || members == nil {
+		return object, false // protojson says what is wrong, and takes null for a missing field
 	}
 	for name, value := range members {
 		field := kind.Fields().ByJSONName(name)

@@ -57,6 +57,7 @@ func TestUnknownNames(t *testing.T) {
 		{"kv/range?_=1", `{"other":{"a":[1]},"key":"AA==","rangeEnd":"AA==","sort_order":"DESCEND"}`, `"count":"1"`},
 		{"lease/keepalive", `{"ID":9007199254740993,"TTL":60}`, `"ID":"9007199254740993"`},
 		{"watch", `{"create_request":{"other":1,"key":"aw==","start_revision":-1}}`, `"canceled":true`},
+		{"watch", `{"other":1,"create_request":{"key":"aw==","start_revision":-1},"cancel_request":null}`, `"canceled":true`},
 		{"auth/status", " \n", `"header"`},
 	} {
 		if code, body := post(t, url+x[0], x[1]); code != http.StatusOK || !strings.Contains(body, x[2]) {
