@@ -75,7 +75,8 @@ func TestSteps(t *testing.T) {
 		"shared archive": {3, "--secret-file s", "archive-shared", func(d *described, _ *report) {
 			a := archive(d, "/archive")
 			a.Shared, a.Recipients = true, 1
-		}, []string{"backup list /archive", "--from-backup /archive --position OTHER_POSITION --identity-file IDENTITY_FILE --endpoints m1 --secret-file s",
+		}, []string{"backup list /archive", "coordd revert --all --dry-run",
+			"--from-backup /archive --position OTHER_POSITION --identity-file IDENTITY_FILE --endpoints m1 --secret-file s",
 			"coordd backup choose /archive --position " + position}, "URL"},
 		"fork in a bucket": {3, "", "archive-fork", func(d *described, _ *report) {
 			a := archive(d, "s3://b/p")

@@ -105,7 +105,8 @@ func (e *exam) newSideSteps(m *member, old *coorddpb.ArchiveTimeline) []Step {
 			e.ifContainers(insteadOfRejoin(e.predecessorOrder()))},
 		m.archiveStep("Check that the old timeline still ends at "+old.Position+", or use its new end below", "backup", "list"),
 		e.compareTimeline(m, "Copy back the keys that only the old cluster has. "+onlyMissing+". The directory that rejoin "+
-			"has kept may have later keys, and works with --from-snapshot. See the preview", old.Position, "--only-missing"),
+			"has kept may have later keys, and works with --from-snapshot. See the preview", old.Position,
+			"", "--prefix", "--only-missing"),
 		e.chooseOwnLine(m, "Then record that restores take this cluster. That deletes nothing, and ends this finding within a minute"),
 		m.chooseTimeline("Only if this cluster is a drill or a copy, skip those steps: stop it, "+
 			"and record that restores take the original", old.Position),
@@ -156,7 +157,7 @@ func (e *exam) chooseLine(m *member) []Step {
 		{Text: lines},
 		e.compareTimeline(m, "See how the keys of the other timeline differ, with its restore point from the list. "+
 			"This changes nothing. With --only-missing in place of --dry-run, it copies the keys that this cluster lacks",
-			"OTHER_POSITION"),
+			"OTHER_POSITION", "--all"),
 		{Text: "Stop the cluster that should not write here, which may be this one, or give it another --backup-url."},
 		rebuild,
 		e.chooseOwnLine(m, "Otherwise record that restores take this cluster. "+
@@ -164,10 +165,11 @@ func (e *exam) chooseLine(m *member) []Step {
 	}
 }
 
-// compareTimeline returns a step with the preview of a revert to a position. The text has no final stop.
-func (e *exam) compareTimeline(m *member, text, position string, flags ...string) Step {
+// compareTimeline returns a step with the preview of a revert to a position. The text has no final stop. keys has the
+// arguments that select the keys.
+func (e *exam) compareTimeline(m *member, text, position string, keys ...string) Step {
 	source := []string{"--dry-run", "--from-backup", m.archiveURL(), "--position", position}
-	words := slices.Concat([]string{"revert", "", "--prefix"}, flags, source, m.identityFlags())
+	words := slices.Concat([]string{"revert"}, keys, source, m.identityFlags())
 	return Step{text + ":", e.command(words...)}
 }
 
