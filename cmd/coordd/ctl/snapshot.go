@@ -116,8 +116,8 @@ func warnOfMissingVolume(cmd *cobra.Command, path string) {
 	}
 }
 
-// confirmCurrent waits until the member of c has all writes that its cluster has acknowledged. It is the only proof with
-// etcd, which ignores [headers.RequireCurrent].
+// confirmCurrent waits until the member of c has all writes that its cluster has acknowledged. It is the only proof
+// with etcd, which ignores [headers.RequireCurrent].
 func (s *settings) confirmCurrent(ctx context.Context, c *client.Client) error {
 	ctx, cancel := s.callContext(ctx)
 	defer cancel()
@@ -126,7 +126,7 @@ func (s *settings) confirmCurrent(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// unconfirmed returns the error of the command for one of confirmCurrent. step says how to do without the confirmation.
+// unconfirmed returns the error of the command for one of confirmCurrent. step is the way without a confirmation.
 func (s *settings) unconfirmed(err error, step string) error {
 	switch status.Code(err) {
 	case codes.PermissionDenied, codes.InvalidArgument, codes.Unauthenticated: // the login has failed

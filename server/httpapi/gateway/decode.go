@@ -11,18 +11,20 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/coordd/coordd/api/electionpb"
+	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 // This file reads the requests of the v3 API.
 
-// decode reads the JSON value data into m. It refuses unknown names of enums, and unknown fields unless m is harmless.
+// decode reads the JSON value data into m. It refuses unknown names of enums, and unknown fields that could matter.
 func (g *Gateway) decode(data []byte, m proto.Message) error {
 	err := protojson.Unmarshal(data, m)
-	if err != nil && harmless(m) {
+	if err != nil {
 		// The option DiscardUnknown would also accept unknown names of enums.
-		if known, changed := knownFields(data, m.ProtoReflect().Descriptor()); changed {
+		ignored := func(name string) bool { return harmless(m) || ofGrant(m, name) }
+		if known, changed := knownFields(data, m.ProtoReflect().Descriptor(), ignored); changed {
 			err = protojson.Unmarshal(known, m)
 		}
 	}
@@ -46,9 +48,28 @@ func harmless(request proto.Message) bool {
 	return false
 }
 
-// knownFields returns a JSON object without the fields that a kind of message lacks, and reports whether there were
-// any. The kind must have no lists of messages, and must not contain itself.
-func knownFields(object []byte, kind protoreflect.MessageDescriptor) (known []byte, changed bool) {
+// ofGrant reports whether a request releases something, and the response that grants it has a field with this name.
+// Scripts send that response back as it is.
+func ofGrant(request proto.Message, name string) bool {
+	var grant proto.Message
+	switch request.(type) {
+	case *rpcpb.LeaseRevokeRequest:
+		grant = new(rpcpb.LeaseGrantResponse)
+	case *lockpb.UnlockRequest:
+		grant = new(lockpb.LockResponse)
+	case *electionpb.ResignRequest:
+		grant = new(electionpb.CampaignResponse)
+	default:
+		return false
+	}
+	return grant.ProtoReflect().Descriptor().Fields().ByTextName(name) != nil
+}
+
+// knownFields returns a JSON object without the ignored fields that a kind of message lacks, and reports whether there
+// were any. It does not look into lists. Only through those does a request contain its own kind.
+func knownFields(
+	object []byte, kind protoreflect.MessageDescriptor, ignored func(name string) bool,
+) (known []byte, changed bool) {
 	var members map[string]jsontext.Value
 	if json.Unmarshal(object, &members) != nil || members == nil {
 		return object, false // protojson says what is wrong, and takes null for a missing field
@@ -58,11 +79,11 @@ func knownFields(object []byte, kind protoreflect.MessageDescriptor) (known []by
 		if field == nil {
 			field = kind.Fields().ByTextName(name)
 		}
-		if field == nil {
+		if field == nil && ignored(name) {
 			delete(members, name)
 			changed = true
-		} else if field.Message() != nil {
-			inner, innerChanged := knownFields(value, field.Message())
+		} else if field != nil && field.Message() != nil {
+			inner, innerChanged := knownFields(value, field.Message(), ignored)
 			members[name] = inner
 			changed = changed || innerChanged
 		}

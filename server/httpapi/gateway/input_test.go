@@ -33,6 +33,7 @@ func TestUnknownNames(t *testing.T) {
 		{"lease/grant", `{"ttl":60}`, `unknown field \"ttl\"`},
 		{"lease/grant", `{"TTL":"010"}`, `\"010\"`},
 		{"lock/lock", `{"name":"aw==","lease_id":1}`, `unknown field \"lease_id\"`},
+		{"lock/unlock", `{"header":{},"key":"aw==","token":1}`, `unknown field \"token\"`},
 		{"auth/role/grant", `{"name":"r","perm":{"permType":"write","key":"aw=="}}`, `\"write\"`},
 		{"kv/range", `{"key":"aw==","sort_order":"DESC"}`, `\"DESC\"`},
 		{"kv/range", `{"other":1,"key":"aw==","sortOrder":"DESC"}`, `\"DESC\"`},
@@ -64,6 +65,24 @@ func TestUnknownNames(t *testing.T) {
 			t.Errorf("%s %s: %d %s", x[0], x[1], code, body)
 		}
 	}
+}
+
+func TestResponseReleasesWhatItHasGranted(t *testing.T) {
+	url := start(t, nil) + "/v3/"
+	call := func(path, request string) string {
+		code, body := post(t, url+path, request)
+		if code != http.StatusOK {
+			t.Fatalf("%s %s: %d %s", path, request, code, body)
+		}
+		return body
+	}
+	granted := call("lease/grant", `{"ID":7,"TTL":600}`)
+	call("lock/unlock", call("lock/lock", `{"name":"aw==","lease":7}`))
+	call("election/resign", call("election/campaign", `{"name":"bA==","lease":7}`))
+	if left := call("lease/timetolive", `{"ID":7,"keys":true}`); strings.Contains(left, `"keys"`) {
+		t.Errorf("the lease still has keys: %s", left)
+	}
+	call("lease/revoke", granted)
 }
 
 // A parameter of /v1/kv/ that has no effect is refused, and each refusal names its cause.
