@@ -45,7 +45,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			"The file - is the standard output. Pipes and devices are written to. --command-timeout does not limit the transfer.\n" +
 			"The member must confirm that it has all acknowledged writes, except under the name etcdctl.\n" +
 			"Of several endpoints, the command takes the first that does.\n" +
-			"If the cluster has no quorum, name one member with --endpoints, and add --allow-stale.\n\n" +
+			"Without a quorum, or at a learner, name one member with --endpoints, and add --allow-stale.\n\n" +
 			"In a pipeline, use set -o pipefail, so that you notice a failure. Commands read snapshots from gzip, zstd, bzip2,\n" +
 			"zip and tar files, which they unpack into TMPDIR.",
 		Example: "  coordd snapshot save backup.db --endpoints m1:2379\n  coordd snapshot save - | zstd > backup.db.zst",
@@ -56,7 +56,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 					"missing revisions again: %s", convertStep)
 			}
 			unchecked := stale || cliargs.IsEtcdctl(cmd)
-			step := "without a quorum, name a single member with --endpoints, and add --allow-stale"
+			step := "without a quorum or at a learner, name a single member with --endpoints, and add --allow-stale"
 			if etcd.Version != "" {
 				step = "without a quorum, " + convertStep
 			}
