@@ -18,12 +18,13 @@ func (r Request) skipReason(old, now *kvpb.KeyValue) Action {
 }
 
 // isLeased reports whether a key may belong to the owner of a lease. In a revert, a permanent value that a TTL has
-// replaced does not: its expiry is the mistake to undo. A dump does not show that the key was ever permanent.
+// replaced does not: its expiry is the mistake to undo. A key that was deleted and created again may be a lock, though.
+// A dump does not show that the key was ever permanent.
 func (r Request) isLeased(old, now *kvpb.KeyValue) bool {
-	if old != nil && r.Given == nil {
-		return old.Lease != 0
+	if old == nil || r.Given != nil {
+		return now.GetLease() != 0
 	}
-	return now.GetLease() != 0
+	return old.Lease != 0 || now.GetLease() != 0 && now.CreateRevision != old.CreateRevision
 }
 
 // isClaim reports whether kv may give the owner of its lease an exclusive right. For a dump, the user has chosen to

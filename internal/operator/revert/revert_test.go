@@ -359,10 +359,19 @@ func TestCompacted(t *testing.T) {
 	}
 }
 
+func TestTTLOnPermanentValueIsUndone(t *testing.T) {
+	c := start(t, nil)
+	must.Get(c.other.Grant(c.ctx, 600, client.WithLeaseID(1)))(t)
+	c.set("k/setting", "old")
+	rev := must.Get(c.other.Get(c.ctx, "k/setting"))(t).Header.Revision
+	c.set("k/setting", "new", client.WithLease(1))
+	c.finish(c.prepare(rev, 0), map[string]string{"k/setting": "old"}, map[string]Action{})
+}
+
 // Keys with a lease are neither restored, changed nor deleted, unless the request says so.
 func TestLocksAndLeasedKeys(t *testing.T) {
 	locks := map[string]Action{"k/released/4d": Lock, "k/negative/-1f": Lock, "k/election/4d": Lock, "k/acquired/4d": Lock, "k/detached/4d": Lock}
-	all := map[string]Action{"k/record": Leased, "k/new": Leased, "k/other/4e": Leased, "k/leader": Leased}
+	all := map[string]Action{"k/record": Leased, "k/new": Leased, "k/other/4e": Leased, "k/leader": Leased, "k/created": Leased}
 	maps.Copy(all, locks)
 	for name, test := range map[string]struct {
 		request Request
@@ -385,10 +394,10 @@ func TestLocksAndLeasedKeys(t *testing.T) {
 			c.set("k/negative/-1f", "old", client.WithLease(-0x1f))
 			c.set("k/leader", "first", leased)
 			c.set("k/plain/0", "old")
-			c.set("k/expiring", "old")
+			c.set("k/created", "old")
 			want, r := c.values(), test.request
 			r.Keys, r.Revision = c.keys, c.clear()
-			for _, key := range []string{"k/election/4d", "k/acquired/4d", "k/new", "k/expiring"} {
+			for _, key := range []string{"k/election/4d", "k/acquired/4d", "k/new", "k/created"} {
 				c.set(key, "new", leased)
 			}
 			c.set("k/detached/4d", "new")
