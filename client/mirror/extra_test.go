@@ -46,3 +46,17 @@ func TestExtraKeysAtLaterComparison(t *testing.T) {
 		p.wantExtraKey(t, p.recorded(p.from.Client()))
 	}
 }
+
+// Without its record, the other mirror would miss deletions.
+func TestRecordOfOtherPrefixesStays(t *testing.T) {
+	p := newPair(t)
+	const record = `{"revision":1,"source":"u/","copy":"e/"}`
+	must.Get(p.to.Client().Put(p.ctx, "note", record))(t)
+	err := mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("s/"), mirror.Progress("note")).Run(p.ctx)
+	if err == nil || !strings.Contains(err.Error(), `from "u/" into "e/"`) {
+		t.Errorf("got %v", err)
+	}
+	if got := must.Get(p.to.Client().Get(p.ctx, "note"))(t).Kvs[0].Value; string(got) != record {
+		t.Errorf("the record is %s", got)
+	}
+}

@@ -132,7 +132,8 @@ func (r *run) read(ctx context.Context) (int64, error) {
 			return 0, fmt.Errorf("mirror: key %q is not a progress record; use another key or delete it: %w", r.key, err)
 		}
 		if n.Source != r.m.source || n.Copy != *r.m.copy {
-			return 0, nil
+			return 0, fmt.Errorf("mirror: key %q has the progress of a mirror from %q into %q: use another key, or delete it",
+				r.key, n.Source, n.Copy)
 		}
 		r.copyExists = true
 		r.m.ownsCopy = !n.Shared
