@@ -54,7 +54,7 @@ func Span(args []string, prefix, fromKey bool) (key string, opts []client.KeysOp
 		return "", nil, exit.Errorf(exit.Arguments, "a range_end excludes --prefix and --from-key")
 	}
 	if len(args) == 0 && (prefix || fromKey) {
-		return "", nil, exit.Errorf(exit.Arguments, "the key is missing; '' stands for all keys")
+		return "", nil, exit.Errorf(exit.Arguments, "the key is missing; for all keys, write --from-key ''")
 	}
 	if len(args) == 0 {
 		return "", nil, exit.Errorf(exit.Arguments, "the key is missing")
