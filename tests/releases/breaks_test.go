@@ -65,6 +65,7 @@ var breaks = []intendedBreak{
 	{step: "A keeper's `Done` closes"},
 	{step: "A mirror returns `ErrExtraKeys`"},
 	{step: "`make-mirror` and Go mirrors stop"},
+	{step: "A mirror refuses a progress key"},
 	{step: "Mirrors skip keys"},
 	{step: "A member refuses a configuration file"},
 	{step: "Settings and flags refuse a number"},

@@ -31,6 +31,11 @@ func (g *Gateway) decode(data []byte, m proto.Message) error {
 	if err != nil {
 		return badJSON(err)
 	}
+	if txn, ok := m.(*rpcpb.TxnRequest); ok {
+		if err := checkComparisons(txn); err != nil {
+			return err
+		}
+	}
 	return g.checkSize(m)
 }
 
