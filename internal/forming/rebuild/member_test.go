@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) {
@@ -18,6 +19,7 @@ func TestMain(m *testing.M) {
 		cfg.Dir, cfg.WALDir = d.Root, d.WAL
 		node := must.Get(embed.Start(t.Context(), cfg))(t)
 		defer func() { must.OK(t, node.Close()) }()
+		testnode.AwaitLeaseLevel(t, node.Client()) // a new cluster dates no write before that
 		use(node.Client())
 	}
 	m.Run()

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
@@ -26,13 +25,7 @@ const oldValue = "a value in the data file"
 func crashedMember(t *testing.T, write func(*client.Client)) datadir.Dir {
 	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
 	run := func(f func(*client.Client)) { RunMember(t, d, f) }
-	run(func(c *client.Client) {
-		// A new cluster raises its format level in the background, and dates no write until then.
-		for err := error(errs.ErrOwnersUnsupported); errors.Is(err, errs.ErrOwnersUnsupported); {
-			_, err = c.Users().ShareLeases(t.Context(), "nobody")
-		}
-		must.Get(c.Put(t.Context(), "old", oldValue))(t)
-	})
+	run(func(c *client.Client) { must.Get(c.Put(t.Context(), "old", oldValue))(t) })
 	early := must.Get(os.ReadFile(d.Data()))(t)
 	run(write)
 	must.OK(t, os.WriteFile(d.Data(), early, 0o600))
