@@ -26,9 +26,9 @@ func TestKeepAliveThroughOutage(t *testing.T) {
 			out, code = l.run(fmt.Sprintf("lease keep-alive %x --endpoints m1:2379", id))
 			ended <- code
 		}()
-		time.Sleep(3 * time.Second)
+		l.wait(3 * time.Second)
 		l.stop("m1")
-		time.Sleep(20 * time.Second)
+		l.wait(20 * time.Second)
 		l.start("m1")
 		l.settle()
 		ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)

@@ -232,6 +232,27 @@ func TestHistory(t *testing.T) {
 	check(query{Key: []byte("a/old")}, []int64{deleted.Header.Revision + 1, deleted.Header.Revision, 2})
 }
 
+// requestFor returns those fields of a body that a route accepts. The gateway refuses others in a change.
+func requestFor(route string, body map[string]any) map[string]any {
+	if !forwarded[route] {
+		return body
+	}
+	fields := map[string][]string{
+		"v3/kv/txn":           {"success"},
+		"v3/lease/revoke":     {"ID"},
+		"v3/auth/user/grant":  {"user", "role"},
+		"v3/auth/user/revoke": {"name", "role"},
+		"v3/auth/role/delete": {"role"},
+		"v3/auth/role/revoke": {"role", "key"},
+	}[route]
+	if fields == nil {
+		fields = []string{"name"}
+	}
+	request := maps.Clone(body)
+	maps.DeleteFunc(request, func(name string, _ any) bool { return !slices.Contains(fields, name) })
+	return request
+}
+
 // Without credentials, no route returns anything. So the console does not use the trusted connection.
 func TestLoginRequired(t *testing.T) {
 	s := newSite(t, nil)
@@ -239,7 +260,7 @@ func TestLoginRequired(t *testing.T) {
 	s.header.Set(userHeader, "root")
 	body := map[string]any{"key": []byte("a"), "names": [][]byte{{'a'}}, "name": "root", "role": "root", "user": "root", "ID": "1"}
 	for _, route := range slices.Concat(slices.Collect(maps.Keys(routes)), slices.Collect(maps.Keys(forwarded)), slices.Collect(maps.Keys(streams))) {
-		if code, text := s.call(route, body); code == http.StatusOK || route != "v3/auth/authenticate" && !strings.Contains(text, "user name is empty") {
+		if code, text := s.call(route, requestFor(route, body)); code == http.StatusOK || route != "v3/auth/authenticate" && !strings.Contains(text, "user name is empty") {
 			t.Errorf("%s: %d %s", route, code, text)
 		}
 	}
@@ -369,7 +390,7 @@ func TestCertificateNeedsLogin(t *testing.T) {
 		"success": []any{map[string]any{"request_put": map[string]any{"key": []byte("a")}}},
 	}
 	for route, changes := range forwarded {
-		code, text := s.call(route, body)
+		code, text := s.call(route, requestFor(route, body))
 		if refused := changes && route != "v3/kv/txn"; refused && !strings.Contains(text, "user name is empty") || !refused && code != http.StatusOK {
 			t.Errorf("%s: %d %s", route, code, text)
 		}
@@ -527,7 +548,7 @@ func TestQuietPolls(t *testing.T) {
 	alice := s.header
 	s.call("session", query{}) // the console keeps the permissions
 	s.logIn("root")
-	if code, text := s.call("v3/auth/role/grant", map[string]any{"name": "reader", "perm": query{Key: []byte("b/1")}}); code != http.StatusOK {
+	if code, text := s.call("v3/auth/role/grant", map[string]any{"name": "reader", "perm": map[string]any{"key": []byte("b/1")}}); code != http.StatusOK {
 		t.Fatalf("grant: %d %s", code, text)
 	}
 	s.header = alice

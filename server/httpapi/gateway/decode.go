@@ -87,7 +87,7 @@ func knownFields(
 		if field == nil && ignored(name) {
 			delete(members, name)
 			changed = true
-		} else if field != nil && field.Message() != nil {
+		} else if field != nil && field.Kind() == protoreflect.MessageKind {
 			inner, innerChanged := knownFields(value, field.Message(), ignored)
 			members[name] = inner
 			changed = changed || innerChanged
