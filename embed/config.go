@@ -117,6 +117,9 @@ type Config struct {
 	// defaults for separate machines. The node follows changes of the file. See also Secret.
 	SecretFile string
 	TLSSANs    []string // more names and addresses for the certificate that follows from the secret
+	// Insecure gives a node with Join the same defaults for separate machines as a secret does, but without TLS.
+	// Everybody who reaches the node can then read and change all data.
+	Insecure bool
 
 	ClientTLS       TLSOptions // TLS of connections with clients
 	PeerTLS         TLSOptions // TLS of connections between members

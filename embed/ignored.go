@@ -98,6 +98,8 @@ func (c *Config) clusterConditions() []condition {
 			c.ClusterState != "existing",
 			"it is neither new nor existing, so a member without data tries to join an existing cluster",
 		},
+		{"Insecure", c.hasSecret(), "--secret-file replaces it"},
+		{"Insecure", len(c.Join) == 0, "it needs --join"},
 		{"ClusterToken", len(d.Endpoints) > 0, "--discovery-token replaces it"},
 		{"Discovery", len(d.Endpoints) == 0, "it needs --discovery-endpoints"},
 		{"Discovery.Password", d.User == "", "it needs --discovery-user"},

@@ -104,6 +104,8 @@ func TestIgnoredFields(t *testing.T) {
 		{"SelfSignedYears", values{"SelfSignedYears": 2, "ListenPeerURLs": secure}, values{"PeerTLS.Auto": true}},
 		{"ClusterToken", values{"ClusterToken": "a", "Join": plain}, values{"Join": []string{}}},
 		{"ClusterState", values{"ClusterState": "New"}, values{"ClusterState": "existing"}},
+		{"Insecure", values{"Insecure": true}, values{"Join": plain}},
+		{"Insecure", values{"Insecure": true, "Join": plain, "SecretFile": "a"}, values{"SecretFile": ""}},
 		{"Discovery.Token", values{"Discovery.Token": "a"}, values{"Discovery.Endpoints": plain}},
 		{"DiscoverySRVName", values{"DiscoverySRVName": "a"}, values{"DiscoverySRV": "a"}},
 		{"Log.Level", values{"Log.Level": "error", "Logger": zap.NewNop()}, values{"Logger": (*zap.Logger)(nil)}},

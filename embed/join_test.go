@@ -60,6 +60,25 @@ func TestJoinWithTLS(t *testing.T) {
 	wantNoError(t, all.Wait(), "close")
 }
 
+// Without a secret, a member listens on all addresses only if a setting says so.
+func TestInsecure(t *testing.T) {
+	const join = "--join 127.0.0.1:8 "
+	for args, want := range map[string]string{
+		join:                                     "[http://localhost:2380] [http://localhost:2379] [http://localhost:2379] []",
+		"--insecure":                             "[http://localhost:2380] [http://localhost:2379] [http://localhost:2379] []",
+		join + "--insecure":                      "[http://0.0.0.0:8] [http://0.0.0.0:2379] [http://127.0.0.1:2379] []",
+		join + "--insecure --secret-file secret": "[https://0.0.0.0:8] [https://0.0.0.0:2379] [https://127.0.0.1:2379] [http://0.0.0.0:2381]",
+		join + "--insecure --listen-client-urls http://127.0.0.1:9": "[http://0.0.0.0:8] [http://127.0.0.1:9] [http://127.0.0.1:9] []",
+	} {
+		l, err := load(t, strings.Fields(args), nil)
+		wantNoError(t, err, args)
+		c := l.Config.resolved()
+		if got := fmt.Sprint(c.ListenPeerURLs, c.ListenClientURLs, c.AdvertiseClientURLs, c.ListenMetricsURLs); got != want {
+			t.Errorf("%s: got %s, want %s", args, got, want)
+		}
+	}
+}
+
 // Mistakes in the settings are explained.
 func TestJoinSettings(t *testing.T) {
 	for want, args := range map[string][]string{

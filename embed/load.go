@@ -97,7 +97,7 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := l.environment(env); err != nil {
 		return nil, err
 	}
-	l.remarks.run(l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.finish)
+	l.remarks.run(l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.joinedDefaults, l.finish)
 	if err := l.remarks.err(); err != nil {
 		for _, repeated := range l.repeats { // a dropped value may be the cause, and no log will have the notes
 			err = fmt.Errorf("%w; %s", err, repeated)

@@ -1,6 +1,6 @@
 package embed
 
-// This file has the defaults and checks of a configuration with a secret.
+// This file has the defaults and checks of a configuration with a secret, and the defaults of --insecure.
 
 import (
 	"cmp"
@@ -15,11 +15,8 @@ import (
 	"github.com/coordd/coordd/internal/secret"
 )
 
-// The listeners of the command with a secret and --join. 0.0.0.0 includes IPv6.
-const (
-	joinedClientURL  = "https://0.0.0.0:2379"
-	joinedMetricsURL = "http://0.0.0.0:2381"
-)
+// joinedMetricsURL is the listener for probes of the command with a secret and --join.
+const joinedMetricsURL = "http://0.0.0.0:2381"
 
 func (c *Config) hasSecret() bool { return c.SecretFile != "" || c.Secret != nil }
 
@@ -43,6 +40,18 @@ func hostPort(address string) (host, port string) {
 	return u.Hostname(), u.Port()
 }
 
+// listensEverywhere reports whether the default listeners are on all addresses. Config.Join alone is not enough, because
+// that would open the member to the network without anybody's choice.
+func (c *Config) listensEverywhere() bool { return len(c.Join) > 0 && (c.hasSecret() || c.Insecure) }
+
+// joinedURL returns the listener for a port on all addresses. 0.0.0.0 includes IPv6.
+func (c *Config) joinedURL(port string) string {
+	if c.hasSecret() {
+		return "https://0.0.0.0:" + port
+	}
+	return "http://0.0.0.0:" + port
+}
+
 // joinedPeerURL returns the peer listener for the port in Config.Join. It prefers the element that is this machine,
 // and resolves no names.
 func (c *Config) joinedPeerURL() string {
@@ -57,13 +66,13 @@ func (c *Config) joinedPeerURL() string {
 		}
 		port = cmp.Or(port, p)
 	}
-	return "https://0.0.0.0:" + cmp.Or(port, "2380")
+	return c.joinedURL(cmp.Or(port, "2380"))
 }
 
-// fillJoined sets the name and the peer listener of a member with a secret and Config.Join. The data
+// fillJoined sets the name and the peer listener of a member that listens on all addresses by default. The data
 // directory must be set before, so that a machine with a new name finds its data.
 func (c *Config) fillJoined() {
-	if !c.hasSecret() || len(c.Join) == 0 {
+	if !c.listensEverywhere() {
 		return
 	}
 	if host, _ := os.Hostname(); c.Name == DefaultName && host != "" {
@@ -97,27 +106,37 @@ func (l *loader) secureDefaults() remarks {
 		}
 		return nil
 	}
-	fill := func(flag string, urls *[]string, u string) (filled bool) {
-		if filled = !l.given[flag]; filled {
-			*urls = []string{u}
-		}
-		return filled
-	}
 	peer := strings.Replace(DefaultPeerURL, "http", "https", 1)
 	client := strings.Replace(DefaultClientURL, "http", "https", 1)
-	fill("initial-advertise-peer-urls", &c.AdvertisePeerURLs, peer)
-	fill("advertise-client-urls", &c.AdvertiseClientURLs, client)
-	if len(c.Join) == 0 {
-		fill("listen-peer-urls", &c.ListenPeerURLs, peer)
-		fill("listen-client-urls", &c.ListenClientURLs, client)
+	l.fill("initial-advertise-peer-urls", &c.AdvertisePeerURLs, peer)
+	l.fill("advertise-client-urls", &c.AdvertiseClientURLs, client)
+	l.fill("listen-peer-urls", &c.ListenPeerURLs, peer)
+	l.fill("listen-client-urls", &c.ListenClientURLs, client)
+	return nil
+}
+
+// fill sets the URLs of a flag to u, unless the flag was set. It reports whether it has done so.
+func (l *loader) fill(flag string, urls *[]string, u string) (filled bool) {
+	if filled = !l.given[flag]; filled {
+		*urls = []string{u}
+	}
+	return filled
+}
+
+// joinedDefaults moves the default listeners of the command from localhost to all addresses, if that was chosen.
+func (l *loader) joinedDefaults() remarks {
+	c := l.Config
+	if !c.listensEverywhere() {
 		return nil
 	}
-	if fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL()) && c.ListenPeerURLs[0] == joinedClientURL &&
+	client := c.joinedURL("2379")
+	if l.fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL()) && c.ListenPeerURLs[0] == client &&
 		!l.given["listen-client-urls"] {
 		return refuse("--join", "--join has the client port, 2379: use the peer port, 2380")
 	}
-	if fill("listen-client-urls", &c.ListenClientURLs, joinedClientURL) { // otherwise, members may share the machine
-		fill("listen-metrics-urls", &c.ListenMetricsURLs, joinedMetricsURL)
+	// Members with other client URLs may share a machine. Without TLS, probes use the client port.
+	if l.fill("listen-client-urls", &c.ListenClientURLs, client) && c.hasSecret() {
+		l.fill("listen-metrics-urls", &c.ListenMetricsURLs, joinedMetricsURL)
 	}
 	// The advertised URLs follow these flags.
 	l.given["listen-peer-urls"] = true

@@ -201,6 +201,9 @@ func securitySettings(t *table, c *Config) {
 		"file with the cluster secret from coordd secret new, the same on all members; "+
 			"turns on mutual TLS (mTLS) and, in a new cluster, authentication; "+
 			"with join, the member listens on all addresses and has the name of its machine")
+	t.add("insecure", boolean(&c.Insecure),
+		"whether a member with join and without a secret listens on all addresses, without TLS, "+
+			"and has the name of its machine; everybody who reaches it can read and change all data")
 	t.add("tls-san", list(&c.TLSSANs),
 		"additional names and addresses (SANs) at which clients reach a member with a secret, "+
 			"such as those of a load balancer")
