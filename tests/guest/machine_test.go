@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/internal/lastrelease"
 )
 
 var (
@@ -25,8 +26,7 @@ var (
 )
 
 const (
-	root        = "../.."
-	lastRelease = "3d3babb6"
+	root = "../.."
 	// waitTimeout is the time for one script. The processor is emulated.
 	waitTimeout = 15 * time.Minute
 	// accelerator emulates both processors in one thread. With two threads, one processor can run an old translation
@@ -68,9 +68,9 @@ func files(t *testing.T) string {
 			git archive "$2" | tar -x -C "$3"
 			go -C "$3/tools/dist" run . -platforms linux/amd64 -out "$1/old"
 		fi
-		cp examples/compose/compose.yaml "$5" "$6" "$7" "$1"
+		cp examples/compose/*.yaml "$5" "$6" "$7" "$1"
 		mke2fs -q -t ext4 -d "$1" "$4" 1G`,
-		dir, lastRelease, t.TempDir(), disk, testprog.Kubernetes(t, "kubeadm"), testprog.Kubernetes(t, "kubelet"), testprog.Etcd(t, "3.6", "etcd"))
+		dir, lastrelease.Commit, t.TempDir(), disk, testprog.Kubernetes(t, "kubeadm"), testprog.Kubernetes(t, "kubelet"), testprog.Etcd(t, "3.6", "etcd"))
 	return disk
 }
 

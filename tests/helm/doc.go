@@ -11,6 +11,9 @@
 //
 //	go test ./helm -shapes
 //
+// One story upgrades from the chart of the last release. Its pods run the current program, unless you pass that of the
+// last release in -earlier.
+//
 // These have not run: the image in a pod, the scheduler and evictions, DNS and Services, real volumes
 // with their owners, cert-manager, the Prometheus Operator, and other releases of Kubernetes than 1.34.
 // The objects for the two operators are not checked against their schemas.

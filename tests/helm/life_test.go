@@ -30,7 +30,7 @@ func TestOnKubernetes(t *testing.T) {
 		"scaling": scaling, "volumes": volumes, "rollback": rollback, "plain": plain,
 		"secret": withSecret, "adding": addSecret,
 		"quorum": lostQuorum, "empty": lostVolumes, "time": pointInTime, "crash": crashLoop,
-		"refusal": refusal, "directory": newDirectory,
+		"refusal": refusal, "directory": newDirectory, "earlier": fromLastRelease,
 	}
 	maps.Copy(stories, takeovers())
 	for name, story := range stories {
@@ -186,9 +186,9 @@ func rollback(s *site) {
 	s.continues(first, 3)
 }
 
-// plain begins with only the required values, and then adds TLS from existing Secrets.
+// plain begins without any protection, and then adds TLS from existing Secrets.
 func plain(s *site) {
-	s.run("helm install store examples/helm/coordd --set image.repository=coordd,image.tag=v1",
+	s.run("helm install store examples/helm/coordd --set image.repository=coordd,image.tag=v1,insecure=true",
 		"kubectl exec -it store-0 -- coordd put greeting hello")
 	first := s.serves(3)
 	// This command needs a temporary directory.

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +31,7 @@ const (
 
 const (
 	image      = "--set=image.repository=coordd,image.tag=v1"
+	insecure   = "--set=insecure=true"
 	everything = "--set=tls.clients.enabled=true,tls.peers.enabled=true,tls.certManager.issuer=ca,auth.enabled=true,auth.secret=root,monitoring.enabled=true"
 )
 
@@ -49,7 +51,7 @@ func helm(t *testing.T, args ...string) ([]byte, error) {
 // render returns the objects of a release by "kind/name".
 func render(t *testing.T, release string, args ...string) map[string]any {
 	t.Helper()
-	out, err := helm(t, append([]string{"template", release, chart, image}, args...)...)
+	out, err := helm(t, append([]string{"template", release, chart, image, insecure}, args...)...)
 	must.OK(t, err)
 	objects := map[string]any{}
 	for d := yaml.NewDecoder(bytes.NewReader(out)); ; {
@@ -82,7 +84,7 @@ func at(value any, steps ...any) any {
 }
 
 func TestLint(t *testing.T) {
-	for _, values := range [][]string{nil, {image, everything, "--set-file=monitoring.rules=" + rules}, {image, "--set=offline.args={version}"}} {
+	for _, values := range [][]string{nil, {image, everything, "--set-file=monitoring.rules=" + rules}, {image, insecure, "--set=offline.args={version}"}} {
 		_, err := helm(t, append([]string{"lint", "--strict", chart}, values...)...)
 		must.OK(t, err)
 	}
@@ -122,8 +124,39 @@ func TestWrongValues(t *testing.T) {
 		"clusterSecret.name=s,auth.enabled=true":                        "remove the values tls and auth",
 		"clusterSecret.name=coordd-secret-1-" + strings.Repeat("0", 72): "the secret itself",
 	} {
-		if out, err := helm(t, "template", "store", chart, image, "--set", values); err == nil || !bytes.Contains(out, []byte(want)) {
+		if out, err := helm(t, "template", "store", chart, image, insecure, "--set", values); err == nil || !bytes.Contains(out, []byte(want)) {
 			t.Errorf("%s: want an error with %q, got %v", values, want, err)
+		}
+	}
+}
+
+// The chart leaves a port unprotected only with the value insecure.
+func TestUnprotectedValues(t *testing.T) {
+	const (
+		auth    = ",auth.enabled=true,auth.secret=root"
+		clients = ",tls.clients.enabled=true,tls.clients.secret=clients"
+		peers   = ",tls.peers.enabled=true,tls.peers.secret=peers"
+	)
+	for values, want := range map[string]string{
+		"":               "2379 2380",
+		",insecure=null": "2379 2380",
+		auth:             "2380",
+		clients + auth:   "2380",
+		peers:            "2379",
+		peers + clients + ",tls.clients.requireCertificate=false": "2379",
+
+		peers + clients:         "",
+		peers + auth:            "",
+		",clusterSecret.name=s": "",
+		",insecure=true":        "",
+	} {
+		out, err := helm(t, "template", "store", chart, image+values)
+		var ports []string
+		for _, found := range regexp.MustCompile(`Port (\d+) needs no`).FindAllSubmatch(out, -1) {
+			ports = append(ports, string(found[1]))
+		}
+		if got := strings.Join(ports, " "); got != want || (err == nil) != (want == "") {
+			t.Errorf("%q: want a refusal of the ports %q, got %v", values, want, err)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func addSecret(s *site) {
 	s.login = nil
 	install := s.commands("Install")
 	plain, _, _ := strings.Cut(install[2], ",clusterSecret")
-	s.run(install[0], install[1], plain+" --set extraArgs={--unsafe-no-fsync}", install[3])
+	s.run(install[0], install[1], plain+" --set insecure=true,extraArgs={--unsafe-no-fsync}", install[3])
 	first := s.serves(3)
 	s.follow("Add a cluster secret to a release")
 	s.continues(first, 3)

@@ -72,6 +72,10 @@ compaction:
   # History to keep: a duration, or a number of revisions. "0" keeps all.
   retention: 1h
 
+# The chart needs clusterSecret, or else tls.peers together with auth or with certificates for clients.
+# With true, it also runs without these, and every pod that reaches an unprotected port can read and change all data.
+insecure: false
+
 # Mutual TLS and authentication from the file of "coordd secret new", instead of tls and auth.
 clusterSecret:
   # An existing Secret with that file, and its key there.

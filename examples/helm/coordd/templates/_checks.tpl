@@ -16,6 +16,26 @@ The annotation has the number while the members are stopped.
 {{- end }}
 {{- end }}
 
+{{/* Sentences about the ports that the values leave unprotected, or "" if there are none. */}}
+{{- define "coordd.openPorts" -}}
+{{- if not (include "coordd.secret" .) }}
+{{- if not (or .Values.auth.enabled (and .Values.tls.clients.enabled .Values.tls.clients.requireCertificate)) }}
+Port 2379 needs no password and no certificate, so everybody who reaches it can read and change all data.
+{{- end }}
+{{- if not .Values.tls.peers.enabled }}
+Port 2380 needs no certificate, because tls.peers is disabled, so every pod that reaches it can read and change all data.
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses unprotected ports, unless they were chosen. Reused values of an earlier chart lack the key insecure. */}}
+{{- define "coordd.checkProtection" -}}
+{{- $open := include "coordd.openPorts" . }}
+{{- if and $open (not .Values.insecure) }}
+{{- fail (printf "the members would be unprotected.%s\nFor a new release, set clusterSecret.name (docs/helm.md#install). To run unprotected, or to upgrade a release that does so without cutting off its clients, add --set insecure=true" $open) }}
+{{- end }}
+{{- end }}
+
 {{/* Refuses values that contradict each other. */}}
 {{- define "coordd.checkValues" -}}
 {{- $name := include "coordd.name" . }}

@@ -1,6 +1,7 @@
 {{- include "coordd.checkValues" . }}
 {{- include "coordd.checkReplicas" . }}
 {{- include "coordd.checkOffline" . }}
+{{- include "coordd.checkProtection" . }}
 {{- $name := include "coordd.name" . }}
 {{- /* While members are stopped, the annotation keeps their last directory, so that coordd.checkOffline sees a change. */}}
 {{- $directory := .Values.data.directory }}
