@@ -1,4 +1,5 @@
-# Three members on one machine, without TLS, which secret.yaml adds. In this directory:
+# Three members on one machine. First set SECURITY in the file .env to secret or insecure, which selects secret.yaml or
+# insecure.yaml: see docs/install.md#run-three-members-with-docker-compose. Then, in this directory:
 #
 #   docker compose up --detach --wait
 #   docker compose exec m1 coordd status
@@ -7,6 +8,8 @@
 # The data stay in volumes until: docker compose down --volumes
 
 name: coordd
+
+x-security: &security "${SECURITY:?write SECURITY=secret to the file .env, or SECURITY=insecure to run without TLS and authentication. A cluster that already runs without a secret needs insecure (docs/install.md)}.yaml"
 
 x-member: &member
   build: {context: ../.., dockerfile: tools/dist/Dockerfile}
@@ -21,8 +24,6 @@ x-member: &member
     COORDD_JOIN: m1:2380,m2:2380,m3:2380
     COORDD_EXPECT: "3"
     COORDD_DATA_DIR: /var/lib/coordd/data
-    COORDD_LISTEN_PEER_URLS: http://0.0.0.0:2380
-    COORDD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
     COORDD_AUTO_COMPACTION_RETENTION: 1h
     # Without a value, Compose passes on the variable of your shell: an order to recover the cluster (docs/install.md).
     COORDD_REBUILD:
@@ -34,17 +35,17 @@ x-member: &member
 services:
   m1:
     <<: *member
-    command: [--name=m1, "--initial-advertise-peer-urls=http://m1:2380", "--advertise-client-urls=http://m1:2379"]
+    extends: {file: *security, service: m1}
     ports: ["127.0.0.1:2379:2379"]
     volumes: ["m1:/var/lib/coordd"]
   m2:
     <<: *member
-    command: [--name=m2, "--initial-advertise-peer-urls=http://m2:2380", "--advertise-client-urls=http://m2:2379"]
+    extends: {file: *security, service: m2}
     ports: ["127.0.0.1:2389:2379"]
     volumes: ["m2:/var/lib/coordd"]
   m3:
     <<: *member
-    command: [--name=m3, "--initial-advertise-peer-urls=http://m3:2380", "--advertise-client-urls=http://m3:2379"]
+    extends: {file: *security, service: m3}
     ports: ["127.0.0.1:2399:2379"]
     volumes: ["m3:/var/lib/coordd"]
 

@@ -1,4 +1,5 @@
-# Adds a secret to compose.yaml: mutual TLS and authentication. docs/install.md has the commands.
+# With SECURITY=secret, the members of compose.yaml have a cluster secret, and so mutual TLS and authentication.
+# docs/install.md has the commands that make the secret.
 
 x-secure: &secure
   environment:

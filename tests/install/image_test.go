@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,13 +13,12 @@ import (
 	"syscall"
 	"testing"
 
-	"go.yaml.in/yaml/v2"
-
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/internal/compose"
 )
 
 // descriptor refers to a blob of an OCI layout.
@@ -125,41 +123,20 @@ func (c container) run(args ...string) *exec.Cmd {
 	return c.command(slices.Concat(c.Config.Entrypoint, args)...)
 }
 
-// composed is a service of the compose files.
-type composed struct {
-	User        string
-	Command     []string
-	Tmpfs       []string
-	Environment map[string]string
-	Healthcheck struct{ Test []string }
-	Volumes     []any
-}
-
-func readCompose(t *testing.T, name string) map[string]composed {
-	var file struct{ Services map[string]composed }
-	must.OK(t, yaml.Unmarshal([]byte(read(t, root, "examples/compose", name)), &file))
-	return file.Services
-}
-
-func TestImageInCompose(t *testing.T) { runCompose(t, func(string, *composed, container) {}) }
+func TestImageInCompose(t *testing.T) { runCompose(t, "echo SECURITY=insecure >.env") }
 
 func TestImageInComposeWithSecret(t *testing.T) {
-	needsRoot(t, "tar")
-	host := openImage(t).unpack(t, "0:0").dir
-	output(t, command("sh", "-ec", `cd "$1"; PATH=$1/usr/local/bin:$PATH; umask 077; `+documented(t, "mkdir -m")+"\n"+documented(t, "coordd secret new private"), "sh", host))
-	runCompose(t, func(name string, s *composed, c container) {
-		more := readCompose(t, "secret.yaml")[name]
-		s.Command = more.Command
-		maps.Copy(s.Environment, more.Environment)
-		mount := more.Volumes[0].(map[any]any)
-		output(t, command("cp", "-a", filepath.Join(host, mount["source"].(string)), filepath.Join(c.dir, mount["target"].(string))))
-	})
+	runCompose(t, documented(t, "mkdir -m")+"\n"+documented(t, "coordd secret new private")+"\n"+documented(t, "echo SECURITY="))
 }
 
-// runCompose runs the services of the compose file after a change, with loopback addresses in place of their own.
-func runCompose(t *testing.T, change func(name string, s *composed, c container)) {
+// runCompose runs a script beside a copy of the compose files, and then their services, with loopback addresses in
+// place of their own.
+func runCompose(t *testing.T, script string) {
 	needsRoot(t, "tar")
-	img, a, services := openImage(t), reserve(t), readCompose(t, "compose.yaml")
+	img, a, dir := openImage(t), reserve(t), t.TempDir()
+	output(t, command("sh", "-ec", `cp "$1"/examples/compose/*.yaml "$2"; cd "$2"; PATH=$3/usr/local/bin:$PATH; umask 077; `+script,
+		"sh", root, dir, img.unpack(t, "0:0").dir))
+	services := must.Get(compose.Read(t, dir))(t)
 	var c container
 	var checks []func() *exec.Cmd
 	for i := range 3 {
@@ -172,7 +149,11 @@ func runCompose(t *testing.T, change func(name string, s *composed, c container)
 		if !slices.Contains(service.Tmpfs, "/tmp:mode=1777") {
 			t.Error("the root file system is read-only, and the member has no directory for temporary files")
 		}
-		change(fmt.Sprint("m", i+1), &service, c)
+		for _, v := range service.Volumes {
+			if v.Type == "bind" {
+				output(t, command("cp", "-a", v.Source, filepath.Join(c.dir, v.Target)))
+			}
+		}
 		member := c.run(strings.Fields(local.Replace(strings.Join(service.Command, " ")))...)
 		for name, value := range service.Environment {
 			member.Env = append(member.Env, name+"="+local.Replace(value))

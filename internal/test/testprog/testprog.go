@@ -37,6 +37,12 @@ func Helm(t testing.TB) string {
 	return find(t, "helm", "helm")
 }
 
+// Compose returns the path of the program docker-compose.
+func Compose(t testing.TB) string {
+	t.Helper()
+	return find(t, "compose", "docker-compose")
+}
+
 // SeaweedFS returns the path of the program weed, which has a server for S3.
 func SeaweedFS(t testing.TB) string {
 	t.Helper()
