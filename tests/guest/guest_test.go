@@ -37,7 +37,8 @@ func install(t *testing.T, m *machine) {
 
 func upgrade(t *testing.T, m *machine) {
 	m.run(t, "before=$(systemctl show -P MainPID coordd); cd /files/new\nDEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=a "+
-		manual(t, "install.md", "apt install ./coordd_*_linux_amd64.deb")+`[ "$before" = "$(systemctl show -P MainPID coordd)" ]`, "still runs the previous program")
+		manual(t, "install.md", "apt -o Dpkg::Options::=--force-confold install ./coordd_*_linux_amd64.deb")+
+		`[ "$before" = "$(systemctl show -P MainPID coordd)" ]`, "still runs the previous program")
 	m.run(t, manual(t, "install.md", "systemctl restart coordd")+"coordd status; coordd get k; dpkg-query -W coordd", "k\nold", embed.Version+"\n", "coordd\t"+embed.Version)
 }
 
@@ -119,7 +120,7 @@ func compose(t *testing.T, m *machine) {
 	m.run(t, current+"systemctl start docker; cd /files/new\n"+manual(t, "install.md", "docker load --input coordd_*_linux_amd64.image.tar")+
 		"for m in m1 m2 m3; do docker tag localhost/coordd:"+embed.Version+" coordd-$m; done") // the guest cannot build
 	const (
-		begin = patient + `export COMPOSE_FILE=/files/compose.yaml:/run/slow.yaml
+		begin = patient + `export SECURITY=insecure COMPOSE_FILE=/files/compose.yaml:/run/slow.yaml
 			docker() { if [ "$2" = up ]; then command docker "$@" --no-build; else command docker "$@"; fi; }
 			`
 		check = "retry sh -c 'coordd status | grep \"3 of 3 work\"'; coordd get k\n"
@@ -142,7 +143,7 @@ func compose(t *testing.T, m *machine) {
 	m.run(t, begin+up+check+"echo orders: $("+orders+")", "k\nlater", "orders: 0")
 
 	// A snapshot replaces the data of all members. The plan needs no running member.
-	plan = block(t, "install.md", "compose run")
+	plan = strings.Replace(block(t, "install.md", "compose run"), "https:", "http:", 1)
 	plan = strings.Replace(plan, "--dry-run", "--dry-run --use /var/lib/coordd/backup.db", 1)
 	// It fails, because the other members serve.
 	order = orderIn(t, m.run(t, begin+"docker compose stop m1\n"+strings.TrimSpace(plan)+" || true", "m1 at http://m1:2380"))

@@ -41,6 +41,12 @@ func prepared(t *testing.T, ending string) (m machine, file string) {
 	m.write(file, read(t, result(t, ending)), 0o644)
 	m.write("/usr/bin/systemctl", "#!/bin/sh\necho \"$@\" >>/run/systemctl\n", 0o755)
 	must.OK(t, os.MkdirAll(m.path("/run/systemd/system"), 0o755))
+	// Without sources, apt downloads nothing. Hooks of this system, such as needrestart, must not run.
+	m.write("/etc/apt/apt.conf.d/zz-test", `Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/run/systemd/system";
+#clear DPkg::Pre-Invoke;
+#clear DPkg::Pre-Install-Pkgs;
+#clear DPkg::Post-Invoke;
+`, 0o644)
 	return m, file
 }
 
@@ -50,12 +56,6 @@ func installed(t *testing.T) (machine, unit) {
 	needsRoot(t, "apt", "dpkg", "setpriv", "systemd-analyze", "strace")
 	m, file := prepared(t, ".deb")
 	must.OK(t, os.Symlink(file, m.path("/run/coordd.deb")))
-	// Without sources, apt downloads nothing. Hooks of this system, such as needrestart, must not run.
-	m.write("/etc/apt/apt.conf.d/zz-test", `Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/run/systemd/system";
-#clear DPkg::Pre-Invoke;
-#clear DPkg::Pre-Install-Pkgs;
-#clear DPkg::Post-Invoke;
-`, 0o644)
 	if changes := m.manage("sh", "-ec", "cd /run; "+documented(t, "apt install")); len(changes) > 0 {
 		t.Errorf("the installation has run systemctl %q", changes)
 	}
@@ -84,9 +84,9 @@ func (m machine) manage(args ...string) (changes []string) {
 	return changes
 }
 
-// configure edits the installed configuration: old and new texts in turn. The member listens on loopback.
-func (m machine) configure(peer, client string, edits ...string) string {
-	text := strings.NewReplacer(append(edits, "0.0.0.0:2380", peer, "0.0.0.0:2379", client)...).Replace(read(m.t, m.path(configFile)))
+// configure edits the installed configuration: old and new texts in turn.
+func (m machine) configure(edits ...string) string {
+	text := strings.NewReplacer(edits...).Replace(read(m.t, m.path(configFile)))
 	m.write(configFile, text, 0o644)
 	return text
 }
@@ -107,8 +107,6 @@ func TestPackageFiles(t *testing.T) {
 	}
 
 	// A member with the configuration of the package founds no cluster.
-	a := reserve(t)
-	m.configure(a.peers[0], a.clients[0])
 	m.confine(u)
 	member := start(t, m.service(u, "m1"))
 	member.await(t, "--expect needs --join")
@@ -126,7 +124,7 @@ func TestRPM(t *testing.T) {
 	}
 	checkVersion(t, m.command("coordd", "--version"))
 	output(t, m.command("install", "-D", "--owner=coordd", "/dev/null", dataFile))
-	config := m.configure("127.0.0.1:1", "127.0.0.1:2")
+	config := m.configure("COORDD_JOIN=", "COORDD_JOIN=127.0.0.1:1")
 	if changes := m.manage("rpm", "--reinstall", "--nodeps", file); len(changes) > 0 || read(t, m.path(configFile)) != config {
 		t.Errorf("the reinstallation has run systemctl %q, or has changed the configuration", changes)
 	}
@@ -163,7 +161,8 @@ func TestPackageCluster(t *testing.T) {
 	var member *process
 	for i := range 3 {
 		m, u = installed(t)
-		config = m.configure(a.peers[i], a.clients[i], "COORDD_JOIN=", "COORDD_JOIN="+a.join(),
+		config = m.configure("COORDD_JOIN=", "COORDD_JOIN="+a.join(), "\nCOORDD_SECRET_FILE", "\n#COORDD_SECRET_FILE",
+			"#COORDD_INSECURE=true", "COORDD_LISTEN_PEER_URLS=http://"+a.peers[i]+"\nCOORDD_LISTEN_CLIENT_URLS=http://"+a.clients[i],
 			"#COORDD_BACKUP", "COORDD_MEMORY_MLOCK=true\nCOORDD_BACKUP_INTERVAL=1s\nCOORDD_BACKUP", "#COORDD_AUDIT", "COORDD_AUDIT")
 		m.confine(u)
 		var trace []string

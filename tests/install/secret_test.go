@@ -19,8 +19,8 @@ func TestPackageWithSecret(t *testing.T) {
 		var u unit
 		m, u = installed(t)
 		m.write("/run/cluster.secret", content, 0o600)
-		m.configure(a.peers[i], a.clients[i], "COORDD_JOIN=", "COORDD_JOIN="+a.join())
-		output(t, m.command("sh", "-ec", "cd /run; "+documented(t, "install -o")+"\n"+documented(t, "sed -i")))
+		m.configure("COORDD_JOIN=", "COORDD_JOIN="+a.join())
+		output(t, m.command("sh", "-ec", "cd /run; "+documented(t, "install -o")))
 		m.confine(u)
 		cmd := m.service(u, fmt.Sprint("m", i+1))
 		if slices.ContainsFunc(cmd.Env, func(e string) bool { return strings.Contains(e, "_URLS=") }) {

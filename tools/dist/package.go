@@ -63,8 +63,13 @@ func (s *source) writePackage(w io.Writer, format string, p *program) error {
 		Description: description, Maintainer: "coordd", License: "Apache-2.0", Section: "database", Priority: "optional",
 		Overridables: nfpm.Overridables{
 			Contents: contents, Depends: []string{f.useradd},
-			Scripts: nfpm.Scripts{PostInstall: own("postinstall.sh"), PreRemove: own("preremove.sh"), PostRemove: own("postremove.sh")},
-			RPM:     nfpm.RPM{BuildHost: "localhost", Compression: "zstd"},
+			Scripts: nfpm.Scripts{
+				PreInstall:  own("preinstall.sh"),
+				PostInstall: own("postinstall.sh"),
+				PreRemove:   own("preremove.sh"),
+				PostRemove:  own("postremove.sh"),
+			},
+			RPM: nfpm.RPM{BuildHost: "localhost", Compression: "zstd"},
 		},
 	}), w)
 }
