@@ -128,8 +128,11 @@ type Config struct {
 	TLSMinVersion   string     // minimum TLS version: "TLS1.2" or "TLS1.3"
 	TLSMaxVersion   string     // maximum TLS version; "" stands for the newest
 
-	CORS          []string // origins from which browsers may send requests; "*" allows all
-	HostWhitelist []string // host names accepted in HTTP requests without TLS; "*" accepts all
+	// CORS are the other origins whose web pages may send requests. "*" allows all.
+	CORS []string
+	// HostWhitelist are the host names that HTTP requests without TLS may have, besides IP addresses, localhost and the
+	// hosts of the client URLs. "*" allows all. If it is empty, only listeners on loopback check the name.
+	HostWhitelist []string
 	// AuthToken is the kind of tokens: "simple"; "jwt" with sign-method, pub-key, priv-key and ttl as ",name=value"; or
 	// "" for client certificates only.
 	AuthToken    string
@@ -314,7 +317,6 @@ type BackupOptions struct {
 //
 // [NewConfig] leaves Level and Format empty. For NewLogger and the command coordd, that stands for "info" and "json".
 // A node shares its output with the program, so it uses "warn" and "console" instead.
-// As in etcd, the level "debug" also turns on Config.Pprof.
 type LogOptions struct {
 	Logger   string   // logging library: "zap"
 	Outputs  []string // "stderr", "stdout" or file paths; "default" stands for "stderr"
@@ -375,8 +377,6 @@ func NewConfig() *Config {
 
 		SelfSignedYears: 1,
 		TLSMinVersion:   "TLS1.2",
-		CORS:            []string{"*"},
-		HostWhitelist:   []string{"*"},
 		AuthToken:       "simple",
 		AuthTokenTTL:    300,
 		BcryptCost:      10,

@@ -179,7 +179,7 @@ func (f *front) attach(ctx context.Context, n *Node) error {
 	pages.Node = n.member
 	pages.Registerer = c.Registerer
 	pages.Handlers = f.newHandlers(n)
-	pages.Pprof = c.servesProfiles()
+	pages.Pprof = c.Pprof
 	pages.RequestTimeout = protocol.RequestTimeout(c.ElectionTimeout)
 	var err error
 	if c.EnableGateway {

@@ -18,7 +18,7 @@ import (
 
 // checkHandlers returns an error if the path of a handler is invalid, or if the member needs it.
 func (c *Config) checkHandlers() error {
-	own := web.MemberPaths{Profiles: c.servesProfiles()}
+	own := web.MemberPaths{Profiles: c.Pprof}
 	if c.EnableGateway {
 		own.API = gateway.Serves
 	}
@@ -35,17 +35,6 @@ func (c *Config) checkHandlers() error {
 		}
 	}
 	return nil
-}
-
-// servesProfiles reports whether the member serves profiles. As in etcd, the log level debug turns them on. It does not
-// if the program uses their path, because a change of the level must not prevent a start.
-func (c *Config) servesProfiles() bool {
-	for path := range c.Handlers {
-		if strings.HasPrefix(path, web.ProfilesPath) {
-			return c.Pprof
-		}
-	}
-	return c.Pprof || c.Log.Level == "debug"
 }
 
 // newHandlers calls the functions of Config.Handlers.

@@ -112,11 +112,6 @@ func (c *Config) clusterConditions() []condition {
 func (c *Config) featureConditions() []condition {
 	compaction, _ := c.autoCompaction() // Validate has reported the error
 	return []condition{
-		{
-			"Log.Level",
-			c.hasForeignLogger() && c.servesProfiles() && !c.Pprof,
-			"Config.Logger has its own level, and debug here only turns on the profiles",
-		},
 		{"Log", c.hasForeignLogger(), "the log goes to Config.Logger, so configure that logger instead"},
 		{"Log.Rotate", !c.Log.Rotation, "it needs --enable-log-rotation"},
 		{"Audit", c.Audit.Path == "", "it needs --audit-log-path"},

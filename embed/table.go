@@ -264,8 +264,10 @@ func securitySettings(t *table, c *Config) {
 		"minimum TLS version: TLS1.2 or TLS1.3")
 	t.add("tls-max-version", text(&c.TLSMaxVersion).suggest("TLS1.2", "TLS1.3"),
 		"maximum TLS version: TLS1.2 or TLS1.3; empty means the newest")
-	t.add("cors", list(&c.CORS), "origins from which browsers may send requests; * allows all")
-	t.add("host-whitelist", list(&c.HostWhitelist), "host names accepted in HTTP requests without TLS; * accepts all")
+	t.add("cors", list(&c.CORS), "other origins whose web pages may send requests; * allows all")
+	t.add("host-whitelist", list(&c.HostWhitelist),
+		"host names accepted in HTTP requests without TLS, besides IP addresses, localhost and those of the client URLs; "+
+			"* accepts all; if empty, only listeners on loopback check the name")
 }
 
 func authSettings(t *table, c *Config) {
@@ -306,8 +308,7 @@ func auditSettings(t *table, c *Config) {
 }
 
 func monitorSettings(t *table, c *Config) {
-	t.add("enable-pprof", boolean(&c.Pprof),
-		"whether to serve profiles under /debug/pprof/; the log level debug also serves them")
+	t.add("enable-pprof", boolean(&c.Pprof), "whether to serve profiles under /debug/pprof/, without a login")
 	t.add("metrics", text(&c.Metrics).suggest("basic", "extensive"),
 		"basic, or extensive for additional latency histograms of each method")
 	t.add("enable-distributed-tracing", boolean(&c.Tracing),

@@ -58,11 +58,6 @@ func (c *Config) warnings() (all remarks) {
 		all.add(warn("--distributed-tracing-sampling-rate", "--distributed-tracing-sampling-rate is 0: "+
 			"only calls that belong to a sampled trace of the client are exported"))
 	}
-	if c.servesProfiles() && !c.Pprof && len(c.ListenClientURLs)+len(c.ListenClientHTTPURLs) > 0 {
-		all.add(warn("--log-level",
-			"--log-level debug also serves profiles under /debug/pprof/ on the client port, without a login: "+
-				"choose another level if strangers reach that port, or set --enable-pprof if you want the profiles"))
-	}
 	if c.UnsafeNoFsync && c.Logger != nil { // a program without a logger sets it for tests
 		all.add(warn("--unsafe-no-fsync", "--unsafe-no-fsync is set: a power failure loses acknowledged writes"))
 	}
