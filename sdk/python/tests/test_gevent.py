@@ -121,7 +121,27 @@ forked.set()
 assert writer.get() == c.get(name).revision
 """
 
-SCENES = {"view": VIEW, "watch": WATCH, "locks": LOCKS, "pool": POOL}
+# Both callbacks are due at the fork. Thread.start would let on_lost run first, so its greenlet is only created.
+CALLBACKS = """
+calls = []
+threads = coordd._threads.Threads()
+on_change = threads.callbacks()
+on_change.call(calls.append, "first").wait()
+coordd._threads.start_thread = lambda name, function, daemon: gevent.spawn(function)
+changed = on_change.call(calls.append, "changed")
+threads.notify(calls.append, "lost")
+
+def child():
+    gevent.idle()
+    assert calls == ["first"], calls
+
+in_child(child)
+changed.wait()
+gevent.idle()
+assert sorted(calls) == ["changed", "first", "lost"], calls
+"""
+
+SCENES = {"view": VIEW, "watch": WATCH, "locks": LOCKS, "pool": POOL, "callbacks": CALLBACKS}
 
 
 @pytest.mark.parametrize("scene", SCENES)

@@ -62,7 +62,9 @@ class Worker:
         while work := self._work.get():
             function, done = work
             try:
-                function()
+                # Under gevent, this loop survives a fork. For the child, the flags of the parent's calls are set.
+                if not done.is_set():
+                    function()
             finally:
                 done.set()
 

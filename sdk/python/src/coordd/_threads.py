@@ -10,7 +10,7 @@ from . import _clock
 from ._core import Callback, Core, Resource
 from ._engine import Task
 from ._log import Worker, log
-from ._waits import Flag, Job, NoThread, in_engine, start_thread
+from ._waits import Flag, Job, NoThread, Process, in_engine, start_thread
 
 T = TypeVar("T")
 
@@ -98,11 +98,18 @@ class Threads:
         function()
 
     def notify(self, callback: Callback, argument: object) -> None:
+        process = Process()
+
+        def call() -> None:
+            # Under gevent, a thread that has not begun at a fork begins in the child, too.
+            if not process.forked:
+                _call(callback, argument)
+
         try:
-            start_thread("on_lost", lambda: _call(callback, argument), daemon=False)
+            start_thread("on_lost", call, daemon=False)
         except RuntimeError:
             # The callback must still stop the work.
-            _call(callback, argument)
+            call()
 
     def callbacks(self) -> _Callbacks:
         return _Callbacks("on_change")
