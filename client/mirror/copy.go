@@ -154,7 +154,9 @@ func (r *run) pull(next func() (*kvpb.KeyValue, error, bool), side string, name 
 			return kv, nil
 		}
 		if side == "source" {
-			r.m.warnOfLock(kv)
+			if err := r.checkSkipped(kv); err != nil {
+				return nil, err
+			}
 		}
 	}
 }
@@ -232,7 +234,9 @@ func (r *run) events(ctx context.Context, rev int64, events []*kvpb.Event) error
 			r.m.landmark.advance(e.Kv, e.Type == kvpb.Event_DELETE)
 			key := r.copied(e.Kv.Key)
 			if r.skips(e.Kv, key) {
-				r.m.warnOfLock(e.Kv)
+				if err := r.checkSkipped(e.Kv); err != nil {
+					return err
+				}
 				continue
 			}
 			r.m.warnOfLease(e.Kv)

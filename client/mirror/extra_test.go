@@ -60,3 +60,32 @@ func TestRecordOfOtherPrefixesStays(t *testing.T) {
 		t.Errorf("the record is %s", got)
 	}
 }
+
+func TestRecordDisplacesNoKey(t *testing.T) {
+	for _, when := range []string{"comparing", "following"} {
+		p := newPair(t)
+		p.put(t, p.from, "s/a=1")
+		if when == "comparing" {
+			p.put(t, p.from, "s/note={}")
+		}
+		ended := p.start(t, mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("s/"), mirror.Progress("s/note")))
+		if when == "following" {
+			p.equal(t, "s/a", "s/a")
+			p.put(t, p.from, "s/note=precious")
+		}
+		if err := <-ended; err == nil || !strings.Contains(err.Error(), `the copy of "s/note"`) {
+			t.Errorf("while %s: got %v", when, err)
+		}
+	}
+}
+
+// In a chain of mirrors with one progress key, the source has the record of the mirror before.
+func TestRecordOfEarlierMirrorIsSkipped(t *testing.T) {
+	p := newPair(t)
+	p.put(t, p.from, "s/a=1", `s/note={"cluster":1,"revision":1,"source":"s/","copy":"s/","run":"1"}`)
+	p.start(t, mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("s/"), mirror.Progress("s/note")))
+	p.equal(t, "s/a", "s/a")
+	p.del(t, p.from, "s/note")
+	p.put(t, p.from, "s/a=2")
+	p.equal(t, "s/a", "s/a")
+}

@@ -31,8 +31,8 @@ func Keys(prefix string) Option { return func(m *Mirror) { m.source = prefix } }
 func Into(prefix string) Option { return func(m *Mirror) { m.copy = &prefix } }
 
 // Progress sets the key of the progress record in the cluster of the copy. The key may be below the
-// prefix of the copy. By default the record is temporary, and each new Mirror starts with a
-// comparison; see the package comment.
+// prefix of the copy, but Run fails if a copied key needs that name. By default the record is temporary,
+// and each new Mirror starts with a comparison; see the package comment.
 func Progress(key string) Option { return func(m *Mirror) { m.key = key } }
 
 // WithoutRecord makes the mirror write no temporary progress record, so that the copy's cluster gets

@@ -68,6 +68,20 @@ func (r *run) skips(kv *kvpb.KeyValue, copied string) bool {
 	return copied == r.key || isTemporary(copied) || isTemporary(string(kv.Key)) || r.isOwnRecord(kv) || isLockKey(kv)
 }
 
+// checkSkipped is called for each skipped pair of the source. It fails if the progress record takes the place of a
+// user's key. The record of another mirror, as in a chain of mirrors, is no loss.
+func (r *run) checkSkipped(kv *kvpb.KeyValue) error {
+	r.m.warnOfLock(kv)
+	if deleted := kv.Version == 0; deleted || r.copied(kv.Key) != r.m.key {
+		return nil
+	}
+	var n progress
+	if json.Unmarshal(kv.Value, &n) == nil && n.Run != "" {
+		return nil
+	}
+	return fmt.Errorf("mirror: the copy of %q would have the name of the progress key: use another progress key", kv.Key)
+}
+
 // isLockKey reports whether a pair belongs to the queue of a lock or an election. The event of a deletion has no lease,
 // so it is applied, and removes a copy that an older mirror has made.
 func isLockKey(kv *kvpb.KeyValue) bool { return protocol.IsOwnerKey(kv.Key, kv.Lease) }
