@@ -50,7 +50,7 @@ func TestRefusedStreamDoesNotWaitForItsEndpoint(t *testing.T) {
 		defer c.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		_, err := c.Watch(t.Context(), "k").Next(ctx)
+		_, err := c.Watch(ctx, "k").Next(ctx)
 		if failed, ok := errors.AsType[*CallError](err); !ok || status.Code(failed.Last) != codes.Unavailable {
 			t.Errorf("the client has not noticed the end of the stream: %v", err)
 		}

@@ -36,7 +36,7 @@ func TestContextErrorsNameReason(t *testing.T) {
 			return err
 		},
 		"next": func(ctx context.Context, c *client.Client) error {
-			_, err := c.Watch(context.Background(), "k").Next(ctx)
+			_, err := c.Watch(context.Background(), "k", client.WithRev(1)).Next(ctx)
 			return err
 		},
 		"login": func(ctx context.Context, c *client.Client) error {

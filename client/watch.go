@@ -94,6 +94,8 @@ type Watcher struct {
 	mux   *watchMux
 	cfg   watchConfig
 	ready chan struct{} // wakes Next
+	// started ends the wait of Watch.
+	started func()
 
 	// mux.mu guards the fields below.
 	state watchState
@@ -126,9 +128,9 @@ type Watcher struct {
 // Watch returns a watcher of one key, or of several with WithPrefix, WithRange or WithFromKey. It
 // starts with the next event, or with the events at the revision of WithRev.
 //
-// Watch does not wait for the server, so without WithRev it misses what is written before the server
-// has started the watch. To miss nothing after a read, use WithRev with the next revision. To write
-// only when the watch has started, wait for the notification of WithCreatedNotify.
+// Watch waits until the server has started the watch, so that it misses no later write, or until the
+// watcher has ended. It returns at once with a revision of WithRev, and with WithCreatedNotify. To miss
+// nothing after a read, use WithRev with the next revision.
 //
 // Failures of endpoints and connections do not end the watcher. It ends when ctx ends, when it is
 // closed, or with an error of the server, such as a [*CompactedError] or errs.ErrPermissionDenied.
@@ -148,10 +150,15 @@ func (c *Client) Watch(ctx context.Context, key string, opts ...WatchOption) *Wa
 		ready: make(chan struct{}, 1),
 		next:  cfg.rev,
 	}
+	started := make(chan struct{})
+	w.started = sync.OnceFunc(func() { close(started) })
 	w.mu.Lock() // the function may run before its result is stored
 	w.unbind = context.AfterFunc(ctx, func() { w.mux.drop(w, w.mux.cause(ctx)) })
 	w.mu.Unlock()
 	w.mux.add(w)
+	if cfg.rev == 0 && !cfg.created {
+		<-started
+	}
 	return w
 }
 
@@ -236,6 +243,7 @@ func (w *Watcher) end(cause error) {
 	w.err = cause
 	w.partial = nil
 	w.unbind()
+	w.started()
 	w.signal()
 }
 
@@ -275,6 +283,7 @@ func (w *Watcher) created(h *rpcpb.ResponseHeader) {
 	if w.next == 0 { // the watch starts after the revision of the response
 		w.next = h.GetRevision() + 1
 	}
+	w.started()
 	if w.cfg.created && !w.announced {
 		w.announced = true
 		w.pushLocked(&WatchResponse{Created: true, Revision: w.next - 1, Header: h})

@@ -591,3 +591,18 @@ func TestWatchUnimplemented(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 }
+
+func TestWatchMissesNoLaterWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, h := watched(t, "a")
+		n.at("a").onWatch = func(g grpc.BidiStreamingServer[rpcpb.WatchRequest, rpcpb.WatchResponse]) error {
+			time.Sleep(time.Second)
+			return h.watch(g)
+		}
+		w := n.client([]string{"a"}).Watch(t.Context(), "k")
+		h.put("v", "k")
+		if r := next(t, w); len(r.Events) != 1 {
+			t.Errorf("got %+v", r)
+		}
+	})
+}

@@ -82,7 +82,7 @@ func TestSilentWatchBehindProxy(t *testing.T) {
 				c := watchClient(t, proxy)
 				ctx, cancel := context.WithTimeout(t.Context(), test.wait)
 				defer cancel()
-				if _, err := c.Watch(t.Context(), "k").Next(ctx); (err == nil) != test.event {
+				if _, err := c.Watch(ctx, "k").Next(ctx); (err == nil) != test.event {
 					t.Errorf("Next has returned the error %v; want an event: %v", err, test.event)
 				}
 				if got := proxy.streams.Load(); got != test.streams {

@@ -62,6 +62,7 @@ var breaks = []intendedBreak{
 		},
 	},
 	{step: "`revert` and the console's undo skip keys", gone: []string{"coordd revert --skip-leased"}},
+	{step: "`Watch` without a revision waits"},
 	{step: "A keeper's `Done` closes"},
 	{step: "A mirror returns `ErrExtraKeys`"},
 	{step: "`make-mirror` and Go mirrors stop"},
