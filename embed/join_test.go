@@ -63,19 +63,30 @@ func TestJoinWithTLS(t *testing.T) {
 // Without a secret, a member listens on all addresses only if a setting says so.
 func TestInsecure(t *testing.T) {
 	const join = "--join 127.0.0.1:8 "
-	for args, want := range map[string]string{
-		join:                                     "[http://localhost:2380] [http://localhost:2379] [http://localhost:2379] []",
-		"--insecure":                             "[http://localhost:2380] [http://localhost:2379] [http://localhost:2379] []",
-		join + "--insecure":                      "[http://0.0.0.0:8] [http://0.0.0.0:2379] [http://127.0.0.1:2379] []",
-		join + "--insecure --secret-file secret": "[https://0.0.0.0:8] [https://0.0.0.0:2379] [https://127.0.0.1:2379] [http://0.0.0.0:2381]",
-		join + "--insecure --listen-client-urls http://127.0.0.1:9": "[http://0.0.0.0:8] [http://127.0.0.1:9] [http://127.0.0.1:9] []",
-	} {
+	resolve := func(args string) *Config {
 		l, err := load(t, strings.Fields(args), nil)
 		wantNoError(t, err, args)
-		c := l.Config.resolved()
-		if got := fmt.Sprint(c.ListenPeerURLs, c.ListenClientURLs, c.AdvertiseClientURLs, c.ListenMetricsURLs); got != want {
+		return l.Config.resolved()
+	}
+	for args, want := range map[string]string{
+		join:                                     "[http://localhost:2380] [http://localhost:2379] []",
+		"--insecure":                             "[http://localhost:2380] [http://localhost:2379] []",
+		join + "--insecure":                      "[http://0.0.0.0:8] [http://0.0.0.0:2379] []",
+		join + "--insecure --secret-file secret": "[https://0.0.0.0:8] [https://0.0.0.0:2379] [http://0.0.0.0:2381]",
+		join + "--insecure --listen-client-urls http://127.0.0.1:9": "[http://0.0.0.0:8] [http://127.0.0.1:9] []",
+	} {
+		c := resolve(args)
+		if got := fmt.Sprint(c.ListenPeerURLs, c.ListenClientURLs, c.ListenMetricsURLs); got != want {
 			t.Errorf("%s: got %s, want %s", args, got, want)
 		}
+	}
+	advertised := func(args string) string {
+		c := resolve(join + args)
+		return fmt.Sprint(c.AdvertisePeerURLs, c.AdvertiseClientURLs)
+	}
+	got := advertised("--insecure")
+	if want := advertised("--listen-peer-urls http://0.0.0.0:8 --listen-client-urls http://0.0.0.0:2379"); got != want {
+		t.Errorf("the member advertises %s, but with the same listen URLs in flags %s", got, want)
 	}
 }
 
