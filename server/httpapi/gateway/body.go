@@ -91,14 +91,15 @@ type boundedBody struct {
 	share *budget.Share
 }
 
-// Read implements io.Reader.
+// Read implements io.Reader. It returns no bytes with its own errors, because json.Decoder ignores an error that comes
+// with bytes.
 func (b boundedBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	switch full := b.share.Take(n); {
 	case errors.Is(full, budget.ErrTooLarge):
-		return n, errTooLarge
+		return 0, errTooLarge
 	case full != nil:
-		return n, errBusy
+		return 0, errBusy
 	}
 	return n, err
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -13,41 +14,111 @@ import (
 	"github.com/coder/websocket"
 	"google.golang.org/grpc"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A client that never completes its requests cannot fill the memory.
 func TestUnfinishedBodies(t *testing.T) {
-	testlong.Skip(t)
-	const size = 32 << 20
-	g, err := New(Config{MaxRequestBytes: size})
-	if err != nil {
-		t.Fatal(err)
+	const size, memory = 1 << 20, 64 << 20
+	for _, line := range []string{"PUT /v1/kv/k", "POST /v3/kv/put", "POST /v3/watch"} {
+		t.Run(line, func(t *testing.T) {
+			g := must.Get(New(Config{MaxRequestBytes: size, MemoryBytes: memory, Conn: silentConn{}}))(t)
+			defer g.Close()
+			method, path, _ := strings.Cut(line, " ")
+			accepted := 0
+			responses := make(chan string, 1)
+			for range 8 {
+				r, w := io.Pipe()
+				go func() {
+					resp := duplexRecorder{httptest.NewRecorder(), r}
+					g.ServeHTTP(resp, httptest.NewRequest(method, path, r))
+					_ = r.Close()
+					responses <- resp.Body.String()
+				}()
+				_, _ = io.WriteString(w, `{"key":"`+strings.Repeat("A", size)) // the next write has the same error
+
+				// The gateway reads on only if it has got memory for the bytes before.
+				if _, err := io.WriteString(w, "A"); err == nil {
+					accepted++
+					defer func() { // the request ends with the test
+						_ = w.CloseWithError(errors.New("disconnected"))
+						<-responses
+					}()
+				} else if body := <-responses; !strings.Contains(body, "too many large HTTP requests") {
+					t.Errorf("got %s", body)
+				}
+			}
+			if accepted == 0 || accepted*size > memory/16 {
+				t.Errorf("%d bodies of %d bytes are in memory", accepted, size)
+			}
+		})
 	}
+}
+
+// duplexRecorder records the response of a stream. A deadline for reading passes at once.
+type duplexRecorder struct {
+	*httptest.ResponseRecorder
+	body io.Closer
+}
+
+func (duplexRecorder) EnableFullDuplex() error { return nil }
+
+func (r duplexRecorder) SetReadDeadline(deadline time.Time) error {
+	if deadline.IsZero() {
+		return nil
+	}
+	return r.body.Close()
+}
+
+// silentConn is a connection whose streams never respond.
+type silentConn struct{ grpc.ClientConnInterface }
+
+func (silentConn) NewStream(ctx context.Context, _ *grpc.StreamDesc, _ string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	return silentStream{ctx: ctx}, nil
+}
+
+type silentStream struct {
+	grpc.ClientStream
+	ctx context.Context
+}
+
+func (s silentStream) RecvMsg(any) error {
+	<-s.ctx.Done()
+	return s.ctx.Err()
+}
+
+// The budget counts a request of a stream only until the next one, so the stream must not keep its memory longer.
+func TestStreamForgetsLargeRequest(t *testing.T) {
+	const size, streams = 2 << 20, 16
+	g := must.Get(New(Config{MaxRequestBytes: size}))(t)
 	defer g.Close()
-	accepted := 0
-	responses := make(chan string, 1)
-	for range 8 {
-		r, w := io.Pipe()
-		go func() {
-			resp := httptest.NewRecorder()
-			g.ServeHTTP(resp, httptest.NewRequest(http.MethodPut, "/v1/kv/k", r))
-			_ = r.Close()
-			responses <- resp.Body.String()
-		}()
-		if _, err := io.WriteString(w, strings.Repeat(" ", size)); err == nil {
-			accepted++
-			defer func() { // the request ends with the test
-				_ = w.CloseWithError(errors.New("disconnected"))
-				<-responses
-			}()
-		} else if body := <-responses; !strings.Contains(body, "too many large HTTP requests") {
-			t.Errorf("got %s", body)
+	text := `{"ID": 1` + strings.Repeat(" ", size) + `} {"ID": 2} {"ID": 3}` + strings.Repeat(" ", size)
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := heap()
+	var open []*httpClient
+	for range streams {
+		r := httptest.NewRequest(http.MethodPost, "/v3/lease/keepalive", io.NopCloser(strings.NewReader(text)))
+		w := duplexRecorder{httptest.NewRecorder(), r.Body}
+		c := &httpClient{gateway: g, w: w, control: http.NewResponseController(w)}
+		must.OK(t, c.open(r))
+		for _, id := range []int64{1, 2, 3} {
+			var request rpcpb.LeaseKeepAliveRequest
+			if must.OK(t, c.read(&request)); request.ID != id {
+				t.Fatalf("got the request %d instead of %d", request.ID, id)
+			}
 		}
+		open = append(open, c)
 	}
-	if accepted == 0 || accepted*size > maxBodies/2 {
-		t.Errorf("%d bodies of %d bytes are in memory", accepted, size)
+	if kept := heap() - before; kept > streams*size/4 {
+		t.Errorf("%d streams keep %d bytes", streams, kept)
 	}
+	runtime.KeepAlive(open)
 }
 
 // endReader reports whether its end was read.

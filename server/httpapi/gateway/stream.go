@@ -168,7 +168,7 @@ func (c *httpClient) open(r *http.Request) error {
 // read implements client.
 func (c *httpClient) read(m proto.Message) error {
 	if c.limit != nil {
-		c.limit.next()
+		c.release()
 	}
 	var value json.RawMessage
 	err := c.body.Decode(&value)
@@ -179,6 +179,16 @@ func (c *httpClient) read(m proto.Message) error {
 		return err
 	}
 	return badJSON(err)
+}
+
+// release frees the memory of the last request in a chunked body. A decoder never shrinks its buffer, so a new one
+// replaces it after a large request.
+func (c *httpClient) release() {
+	if c.limit.read > readAhead {
+		rest, _ := io.ReadAll(c.body.Buffered()) // reads only memory
+		c.body = json.NewDecoder(io.MultiReader(bytes.NewReader(rest), c.limit))
+	}
+	c.limit.next()
 }
 
 // write implements client.
@@ -223,6 +233,10 @@ func (c *httpClient) finish(err error) {
 	}
 }
 
+// readAhead is the maximum size of one read from a chunked body. So it limits the bytes that a decoder holds beyond
+// the end of a request, which the budget no longer counts.
+const readAhead = 4 << 10
+
 // messageLimit limits the size of each JSON value of a body.
 type messageLimit struct {
 	from      boundedBody
@@ -240,7 +254,7 @@ func (l *messageLimit) Read(p []byte) (int, error) {
 	if l.read >= l.max {
 		return 0, errTooLarge
 	}
-	n, err := l.from.Read(p[:min(int64(len(p)), l.max-l.read)])
+	n, err := l.from.Read(p[:min(int64(len(p)), l.max-l.read, readAhead)])
 	l.read += int64(n)
 	return n, err
 }
