@@ -38,8 +38,8 @@ const (
 // newStreamServer returns the HTTP server of the peer port.
 func newStreamServer(t *Transport) *http.Server {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+streamPath, t.serveStream)
-	mux.HandleFunc("GET "+callbackPath, t.serveCallback)
+	mux.HandleFunc("GET "+streamPath, onlyUpgrades(t.serveStream))
+	mux.HandleFunc("GET "+callbackPath, onlyUpgrades(t.serveCallback))
 	mux.HandleFunc("/raft", t.refuseEtcd)
 	mux.HandleFunc("/raft/", t.refuseEtcd)
 	return &http.Server{
@@ -48,6 +48,22 @@ func newStreamServer(t *Transport) *http.Server {
 		IdleTimeout:    requestTimeout,
 		MaxHeaderBytes: 8 << 10,
 		ErrorLog:       zap.NewStdLog(t.cfg.Logger),
+	}
+}
+
+// isUpgrade reports whether a request asks for another protocol. Only then may its headers count as those of a member.
+// With DNS rebinding, a web page can send any header except Upgrade, and it cannot add headers to a WebSocket.
+func isUpgrade(req *http.Request) bool { return req.Header.Get("Upgrade") != "" }
+
+// onlyUpgrades returns a handler that refuses the requests that ask for no other protocol.
+func onlyUpgrades(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, req *http.Request) {
+		if !isUpgrade(req) {
+			http.Error(w, "peer: the request lacks the header Upgrade: this path is only for members, "+
+				"and a proxy between them must forward TCP", http.StatusUpgradeRequired)
+			return
+		}
+		next(w, req)
 	}
 }
 

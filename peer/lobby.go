@@ -77,7 +77,7 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 		streams: &http.Server{ReadTimeout: requestTimeout, IdleTimeout: requestTimeout, MaxHeaderBytes: 8 << 10},
 	}
 	l.streams.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if urls := callerURLs(r.Header.Values); len(urls) > 0 {
+		if urls := callerURLs(r.Header.Values); len(urls) > 0 && isUpgrade(r) {
 			l.caller.Store(&lobbyCaller{urls, time.Now()})
 		}
 		http.Error(w, reason, http.StatusServiceUnavailable)

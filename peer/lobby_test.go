@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A long reason still arrives, even if the cut divides a character.
@@ -56,7 +57,9 @@ func TestLobby(t *testing.T) {
 	if _, err := Join(t.Context(), url, &peerpb.JoinRequest{}, Dialing{}); err == nil {
 		t.Error("a member without a cluster admits others")
 	}
-	resp, err := http.Get(url + streamPath)
+	page := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, url+streamPath, nil))(t)
+	page.Header.Set(keyURLs, "http://page.example:2380")
+	resp, err := http.DefaultClient.Do(page)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,6 +67,9 @@ func TestLobby(t *testing.T) {
 	_ = resp.Body.Close()
 	if resp.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(text), "does not belong to a cluster yet") {
 		t.Errorf("stream: %s %s", resp.Status, text)
+	}
+	if urls, _ := l.LastCaller(); urls != nil {
+		t.Errorf("a request that a web page can send counts as a call of the member at %v", urls)
 	}
 	http.DefaultClient.CloseIdleConnections()
 	if err := l.Close(); err != nil {

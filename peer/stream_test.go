@@ -102,11 +102,17 @@ func TestStreamIsAskedFor(t *testing.T) {
 	if code, _ := get("/", member); code != http.StatusNotFound {
 		t.Errorf("another path: %d", code)
 	}
-	if code, text := get(streamPath, nil); code != http.StatusForbidden || !strings.Contains(text, "carries no ids") {
+	for _, path := range []string{streamPath, callbackPath} { // a web page can send these requests
+		if code, text := get(path, member); code != http.StatusUpgradeRequired || !strings.Contains(text, "only for members") {
+			t.Errorf("%s without an upgrade: %d %s", path, code, text)
+		}
+	}
+	member.Set("Upgrade", "coordd-messages/1")
+	if code, text := get(streamPath, http.Header{"Upgrade": {"websocket"}}); code != http.StatusForbidden || !strings.Contains(text, "carries no ids") {
 		t.Errorf("nobody: %d %s", code, text)
 	}
 	if code, text := get(streamPath, member); code != http.StatusUpgradeRequired || !strings.Contains(text, "same release") {
-		t.Errorf("no protocol: %d %s", code, text)
+		t.Errorf("another protocol: %d %s", code, text)
 	}
 	web := http.Server{Handler: http.NotFoundHandler()}
 	ln, err := net.Listen("tcp", testport.Address(t))
