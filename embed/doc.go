@@ -45,9 +45,9 @@
 //   - A gRPC request may have MaxRequestBytes plus 512 KiB. An HTTP request may have 32 KiB of headers, and has one
 //     minute to send its body.
 //   - MaxConcurrentStreams and the KeepAlive settings apply only to services.
-//   - HostWhitelist and CORS apply only to handlers, and the member answers OPTIONS. Pages of other origins can
+//   - HostWhitelist and CORS apply only to handlers, and the member answers OPTIONS. Pages of the origins in CORS can
 //     use GET, POST, PUT and DELETE with the headers Accept, Content-Type and Authorization. For others, use a port
-//     of your own.
+//     of your own. Pages of all origins can link to a handler, so a GET must change nothing.
 //   - Logins, roles, MaxClientCalls, MaxClientRequestRate and the limits of memory apply to neither. Nor do the audit
 //     log, Trace, the grpc_server metrics and the log of slow requests.
 //

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/server/httpapi"
@@ -125,12 +127,21 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 // pages returns the settings of all HTTP pages.
 func (c *Config) pages(lg *zap.Logger) httpapi.Config {
 	return httpapi.Config{
-		Versions:      httpapi.Versions{Server: APIVersion, Storage: server.StorageVersion, Coordd: Version},
-		Gatherer:      c.Gatherer,
-		HostWhitelist: c.HostWhitelist,
-		CORS:          c.CORS,
-		Logger:        lg,
+		Versions: httpapi.Versions{Server: APIVersion, Storage: server.StorageVersion, Coordd: Version},
+		Gatherer: c.Gatherer,
+		Access:   web.Access{Origins: c.CORS, Hosts: c.HostWhitelist, Names: c.clientHosts()},
+		Logger:   lg,
 	}
+}
+
+// clientHosts returns the hosts in the member's URLs for clients.
+func (c *Config) clientHosts() []string {
+	var hosts []string
+	for _, u := range slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.AdvertiseClientURLs) {
+		host, _ := hostPort(u)
+		hosts = append(hosts, host)
+	}
+	return hosts
 }
 
 // serveClients serves a listener for clients.

@@ -67,7 +67,6 @@ func TestHandlersAtFreePaths(t *testing.T) {
 	cfg := NewTestConfig(t.TempDir())
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
 	cfg.Logger = zap.NewNop()
-	cfg.Log.Level = "debug"
 	cfg.Handlers = namedHandlers(paths...)
 	url := ready(t, start(t, cfg)).ClientURLs()[0]
 	keys := map[string]string{"/status/a": "/", "/api/v1/a": "/api/v1/", "/v2/a": "/"}
@@ -83,6 +82,44 @@ func TestHandlersAtFreePaths(t *testing.T) {
 		if code, body := get(t, url+path); code == 0 || strings.HasPrefix(body, "host ") {
 			t.Errorf("%s: got %q, want the page of the member", path, body)
 		}
+	}
+}
+
+// By default, no web page reaches a handler, but programs do under each name that the member was given.
+func TestHandlersRefuseWebPages(t *testing.T) {
+	cfg := NewTestConfig(t.TempDir())
+	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+	cfg.AdvertiseClientURLs = []string{"http://advertised.example:2379"}
+	cfg.Handlers = namedHandlers("/")
+	url := ready(t, start(t, cfg)).listeners.clients[0].url
+	for _, x := range []struct {
+		host, site string
+		want       int
+	}{
+		{"localhost", "same-origin", http.StatusOK},
+		{"advertised.example", "", http.StatusOK},
+		{"localhost", "cross-site", http.StatusForbidden},
+		{"rebound.example", "", http.StatusMisdirectedRequest},
+	} {
+		r := must.Get(http.NewRequestWithContext(testContext(t), http.MethodGet, url+"/page", nil))(t)
+		r.Host = x.host
+		r.Close = true
+		r.Header.Set("Sec-Fetch-Site", x.site)
+		resp := must.Get(http.DefaultClient.Do(r))(t)
+		if must.OK(t, resp.Body.Close()); resp.StatusCode != x.want {
+			t.Errorf("%+v: %s", x, resp.Status)
+		}
+	}
+}
+
+func TestOnlyPprofServesProfiles(t *testing.T) {
+	cfg := NewTestConfig(t.TempDir())
+	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+	cfg.Logger = zap.NewNop()
+	cfg.Log.Level = "debug"
+	url := ready(t, start(t, cfg)).ClientURLs()[0]
+	if code, _ := get(t, url+"/debug/pprof/cmdline"); code != http.StatusNotFound {
+		t.Errorf("the level debug serves the command line: %d", code)
 	}
 }
 

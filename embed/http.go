@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/coordd/coordd/internal/base/connshare"
+	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/server/rpc"
 )
 
@@ -34,6 +35,9 @@ func newHTTPServer(h http.Handler, errorLog *log.Logger) *http.Server {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          errorLog,
+		BaseContext: func(ln net.Listener) context.Context {
+			return web.ListenerContext(context.Background(), ln)
+		},
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return peer.NewContext(ctx, rpc.HTTPPeer(c))
 		},

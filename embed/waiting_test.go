@@ -49,7 +49,6 @@ func TestWaitingMember(t *testing.T) {
 	network := NewNetwork()
 	cfg := memberConfig(t, network, t.TempDir(), 0)
 	cfg.ListenClientURLs, cfg.ListenMetricsURLs = []string{"http://127.0.0.1:0"}, []string{"http://127.0.0.1:0"}
-	cfg.HostWhitelist = []string{"127.0.0.1"}
 	n := start(t, cfg)
 	url, monitor := n.ClientURLs()[0], n.listeners.metrics[0].url
 	const reason = "waits for more members: 1 of 3 are connected; there is no connection to http://m1:2380, http://m2:2380"
@@ -78,8 +77,14 @@ func TestWaitingMember(t *testing.T) {
 	if code, body := get(t, url+"/v1/kv/k"); code != 503 || !strings.Contains(body, `"code":14`) || !strings.Contains(body, reason) {
 		t.Errorf("a read: %d %q", code, body)
 	}
-	if code, _ := get(t, strings.Replace(url, "127.0.0.1", "localhost", 1)+"/health"); code != http.StatusMisdirectedRequest {
-		t.Errorf("a host that is not permitted: %d", code)
+	rebound, err := http.NewRequestWithContext(testContext(t), http.MethodGet, url+"/version", nil)
+	wantNoError(t, err, "make a request")
+	rebound.Host = "rebound.example"
+	rebound.Close = true
+	resp, err := http.DefaultClient.Do(rebound)
+	wantNoError(t, err, "use another name")
+	if _ = resp.Body.Close(); resp.StatusCode != http.StatusMisdirectedRequest {
+		t.Errorf("a host that is not permitted: %s", resp.Status)
 	}
 	conn, err := grpc.NewClient(strings.TrimPrefix(url, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	wantNoError(t, err, "connect")

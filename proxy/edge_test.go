@@ -146,3 +146,29 @@ func TestCloseEndsProfile(t *testing.T) {
 		t.Error("the client got no profile")
 	}
 }
+
+// The profiles have the command line, so no web page may read them. Monitors may use any name.
+func TestPagesRefuseWebPages(t *testing.T) {
+	p, address, served := begin(t, nil, func(cfg *proxy.Config) { cfg.Endpoints, cfg.Pprof = []string{"127.0.0.1:1"}, true })
+	for _, x := range []struct {
+		path, host, site string
+		want             int
+	}{
+		{"/debug/pprof/cmdline", "localhost", "", http.StatusOK},
+		{"/debug/pprof/cmdline", "localhost", "cross-site", http.StatusForbidden},
+		{"/debug/pprof/cmdline", "rebound.example", "", http.StatusMisdirectedRequest},
+		{"/proxy/health", "monitored.example", "", http.StatusOK},
+		{"/proxy/metrics", "monitored.example", "", http.StatusOK},
+	} {
+		r := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+x.path, nil))(t)
+		r.Host = x.host
+		r.Close = true
+		r.Header.Set("Sec-Fetch-Site", x.site)
+		resp := must.Get(http.DefaultClient.Do(r))(t)
+		if must.OK(t, resp.Body.Close()); resp.StatusCode != x.want {
+			t.Errorf("%+v: %s", x, resp.Status)
+		}
+	}
+	p.Close(testnode.Context(t))
+	must.OK(t, <-served)
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/profiles"
+	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
@@ -33,6 +34,18 @@ var errNoGateway = status.Error(codes.NotFound,
 
 // pages returns the handler for HTTP requests.
 func (p *Proxy) pages(metrics prometheus.Gatherer) http.Handler {
+	mux := p.monitoring(metrics)
+	for _, path := range []string{"/v1/kv/", "/v3/"} {
+		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { gateway.Refuse(w, errNoGateway) })
+	}
+	if p.cfg.Pprof {
+		profiles.Register(mux)
+	}
+	return web.Access{}.Guard(mux, p.monitoring(metrics))
+}
+
+// monitoring returns a new mux with the metrics and the health checks.
+func (p *Proxy) monitoring(metrics prometheus.Gatherer) *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		promhttp.HandlerFor(p.withMember(r.Context(), metrics), promhttp.HandlerOpts{}).ServeHTTP(w, r)
@@ -52,12 +65,6 @@ func (p *Proxy) pages(metrics prometheus.Gatherer) http.Handler {
 		}
 		answerHealth(w, reason)
 	})
-	for _, path := range []string{"/v1/kv/", "/v3/"} {
-		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { gateway.Refuse(w, errNoGateway) })
-	}
-	if p.cfg.Pprof {
-		profiles.Register(mux)
-	}
 	return mux
 }
 

@@ -152,10 +152,12 @@ func New(cfg Config) (*Proxy, error) {
 	)
 	healthpb.RegisterHealthServer(p.grpc, healthService{p.health, p})
 	p.http = &http.Server{
-		Handler:           web.NewOrigins(nil).GuardCertificates(p.pages(registry)),
+		Handler:           p.pages(registry),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
-		BaseContext:       func(net.Listener) context.Context { return p.draining }, // Close ends a profile early
+		BaseContext: func(ln net.Listener) context.Context {
+			return web.ListenerContext(p.draining, ln) // Close ends a profile early
+		},
 	}
 	p.wg.Go(func() { p.reportHealth(p.draining, healthInterval) })
 	if cfg.ResolverPrefix != "" {

@@ -32,9 +32,9 @@ import (
 const passedFlags = `auto-compaction-mode auto-compaction-retention backup-dir backup-identity-file backup-interval
 	backup-keep backup-recipients backup-restore backup-restore-required backup-retention backup-upload-interval
 	backup-url auth-token auth-token-ttl console corrupt-check-time cors election-timeout enable-pprof
-	heartbeat-interval keep-slow-leader log-format log-level max-client-calls max-client-request-rate max-format-level
-	max-request-bytes max-response-bytes max-snapshot-rate max-txn-keys max-txn-ops metrics quota-backend-bytes
-	snapshot-catchup-entries snapshot-count unsafe-no-fsync watch-progress-notify-interval`
+	heartbeat-interval host-whitelist keep-slow-leader log-format log-level max-client-calls max-client-request-rate
+	max-format-level max-request-bytes max-response-bytes max-snapshot-rate max-txn-keys max-txn-ops metrics
+	quota-backend-bytes snapshot-catchup-entries snapshot-count unsafe-no-fsync watch-progress-notify-interval`
 
 func newCluster(stdout, stderr io.Writer) *cobra.Command {
 	var want local.Cluster

@@ -22,12 +22,8 @@
 //
 // # Access
 //
-// The handler of client listeners applies two rules (access.go). The Host header of a request
-// without TLS must contain a host name on the whitelist. Otherwise a web page could send requests
-// to a member with a host name of its own that resolves to the member's address. And responses have
-// CORS headers only for the allowed origins. If not all origins are allowed, requests that may change
-// something are refused from pages of the others, because a browser would send them without asking. So
-// are requests with a client certificate, unless the origin is named.
+// All handlers apply Config.Access, which refuses web pages of other origins, and host names that a page could have
+// chosen. Their server must have web.ListenerContext as its BaseContext.
 //
 // # Patroni
 //

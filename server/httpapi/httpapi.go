@@ -59,9 +59,8 @@ type Config struct {
 	// Registerer registers the metrics of the API itself. If it is nil, they are not registered.
 	Registerer prometheus.Registerer
 
-	HostWhitelist []string // host names allowed in requests without TLS; nil or "*" allows all
-	CORS          []string // allowed origins; nil or "*" allows all without client certificates
-	Pprof         bool     // whether to serve profiles
+	Access web.Access // which web pages may send requests
+	Pprof  bool       // whether to serve profiles
 	// Gateway serves the API over HTTP. Nil disables it.
 	Gateway *gateway.Gateway
 	// Handlers serve additional paths. A key that ends with a slash, such as "/console/", also stands for
@@ -131,7 +130,7 @@ func (a *API) Handler() http.Handler {
 	if a.cfg.Pprof {
 		profiles.Register(mux)
 	}
-	return newAccess(a.cfg.HostWhitelist, a.cfg.CORS, withPatroni(a.withGateway(mux), a.cfg.Node.Alarmed))
+	return a.cfg.Access.Guard(withPatroni(a.withGateway(mux), a.cfg.Node.Alarmed), a.monitoring())
 }
 
 // toConsole sends a browser to the console. Other clients get the 404 of etcd, which probes may expect.
@@ -184,10 +183,10 @@ func splitAPI(gw, next http.Handler) http.Handler {
 	})
 }
 
-// MetricsHandler returns a handler for /metrics, /health, /livez and /readyz. Its only rule of
-// access is that for client certificates.
+// MetricsHandler returns a handler for /metrics, /health, /livez and /readyz.
 func (a *API) MetricsHandler() http.Handler {
-	return web.NewOrigins(a.cfg.CORS).GuardCertificates(a.monitoring())
+	mux := a.monitoring()
+	return a.cfg.Access.Guard(mux, mux)
 }
 
 // monitoring returns a new mux with the paths of MetricsHandler.

@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,6 +18,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/web"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/internal/health"
@@ -285,95 +285,38 @@ func TestRedirectKeepsKey(t *testing.T) {
 	}
 }
 
-func TestHostWhitelist(t *testing.T) {
-	h := server(t, &condition{}, func(c *Config) { c.HostWhitelist = []string{"good.example", "127.0.0.1", "::1"} }).Handler()
-	for host, code := range map[string]int{
-		"good.example": 200, "GOOD.example:2379": 200, "127.0.0.1:2379": 200, "[::1]:2379": 200, "[::1]": 200,
-		"evil.example": 421, "evil.example:2379": 421, "good.example.evil": 421, "": 421,
+// A member applies the rules of access before and after its start, but not to health checks and metrics.
+func TestAccess(t *testing.T) {
+	access := web.Access{Hosts: []string{"good.example"}}
+	running := server(t, &condition{}, func(c *Config) {
+		c.Access = access
+		c.Pprof = true
+		c.Handlers = map[string]http.Handler{"/": http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			t.Errorf("the handler of the program got %s", r.URL)
+		})}
+	})
+	waiting := must.Get(NewWaiting(Config{Gatherer: prometheus.NewRegistry(), Access: access}, func() string { return "it waits" }))(t)
+	for code, header := range map[int][]string{
+		http.StatusMisdirectedRequest: {"Host", "other.example"},
+		http.StatusForbidden:          {"Host", "good.example", "Origin", "https://other.example"},
 	} {
-		resp := ask(h, "GET", "/health", "Host", host)
-		if resp.StatusCode != code {
-			t.Errorf("host %q: %s, want %d", host, resp.Status, code)
-		}
-		if text := body(t, resp); code == 421 && !strings.Contains(text, "--host-whitelist") {
-			t.Errorf("host %q: the response does not name the flag: %q", host, text)
-		}
-	}
-	r := httptest.NewRequest("GET", "/health", nil)
-	r.Host, r.TLS = "evil.example", &tls.ConnectionState{}
-	w := httptest.NewRecorder()
-	if h.ServeHTTP(w, r); w.Code != http.StatusOK {
-		t.Errorf("a request with TLS is refused: %d", w.Code)
-	}
-}
-
-func TestCORSAllowsIdempotencyKey(t *testing.T) {
-	resp := ask(server(t, &condition{}, nil).Handler(), "OPTIONS", "/v3/kv/put", "Origin", "https://x.example", "Access-Control-Request-Headers", "idempotency-key")
-	if got := resp.Header.Get("Access-Control-Allow-Headers"); !strings.HasSuffix(got, ", idempotency-key") {
-		t.Errorf("allowed: %q", got)
-	}
-}
-
-func TestCORS(t *testing.T) {
-	all := server(t, &condition{}, nil).Handler()
-	some := server(t, &condition{}, func(c *Config) { c.CORS = []string{"https://a.example"} }).Handler()
-	for _, c := range []struct {
-		h               http.Handler
-		origin, allowed string
-	}{
-		{all, "https://x.example", "*"}, {some, "https://a.example", "https://a.example"}, {some, "https://x.example", ""}, {some, "", ""},
-	} {
-		for _, method := range []string{"GET", "OPTIONS"} {
-			resp := ask(c.h, method, "/version", "Origin", c.origin)
-			h := resp.Header
-			methods, headers := "POST, GET, OPTIONS, PUT, DELETE", "accept, content-type, authorization"
-			if c.allowed == "" {
-				methods, headers = "", ""
-			}
-			if resp.StatusCode != 200 || h.Get("Access-Control-Allow-Origin") != c.allowed ||
-				h.Get("Access-Control-Allow-Methods") != methods || h.Get("Access-Control-Allow-Headers") != headers {
-				t.Errorf("%s from %q: %s, %v", method, c.origin, resp.Status, h)
-			}
-			if text := body(t, resp); (method == "OPTIONS") != (text == "") {
-				t.Errorf("%s: body %q", method, text)
+		for _, h := range []http.Handler{running.Handler(), waiting.Handler()} {
+			for path := range strings.FieldsSeq("/ /version /debug/vars /debug/pprof/cmdline /v1/kv/a /v1/kv/../../health /metrics/a") {
+				if resp := ask(h, "GET", path, header...); resp.StatusCode != code {
+					t.Errorf("%s with %q: %s, want %d", path, header, resp.Status, code)
+				}
 			}
 		}
-	}
-}
-
-// A browser sends the certificate of its user for pages of all origins, so these need a permission by name.
-func TestForeignPageWithCertificate(t *testing.T) {
-	for _, x := range []struct {
-		cors                      []string
-		method, upgrade           string
-		origin, site, certificate string
-		want                      int
-	}{
-		{nil, "POST", "", "https://evil.example", "", "yes", 403},
-		{nil, "POST", "", "https://evil.example", "cross-site", "yes", 403},
-		{[]string{"*"}, "POST", "", "https://evil.example", "", "yes", 403},
-		{nil, "GET", "websocket", "https://evil.example", "", "yes", 403},
-		{nil, "GET", "websocket", "https://member.example", "", "yes", 200},
-		{nil, "GET", "", "https://evil.example", "", "yes", 403},
-		{nil, "POST", "", "https://evil.example", "", "", 200},
-		{nil, "POST", "", "https://member.example", "same-origin", "yes", 200},
-		{nil, "POST", "", "", "", "yes", 200}, // no browser
-		{[]string{"*", "https://a.example"}, "POST", "", "https://a.example", "", "yes", 200},
-		{[]string{"https://a.example"}, "GET", "websocket", "https://evil.example", "", "", 403},
-	} {
-		h := newAccess(nil, x.cors, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		r := httptest.NewRequest(x.method, "https://member.example/v3/kv/put", nil)
-		for name, value := range map[string]string{"Origin": x.origin, "Sec-Fetch-Site": x.site, "Upgrade": x.upgrade} {
-			if value != "" {
-				r.Header.Set(name, value)
+		for _, h := range []http.Handler{running.Handler(), waiting.Handler(), running.MetricsHandler(), waiting.MetricsHandler()} {
+			for path := range strings.FieldsSeq("/metrics /health /livez /readyz /readyz/non_learner") {
+				resp, want := ask(h, "GET", path, header...), ask(h, "GET", path, "Host", "localhost")
+				if resp.StatusCode != want.StatusCode || resp.Header.Get("Access-Control-Allow-Origin") != "" {
+					t.Errorf("%s with %q: %s, %v", path, header, resp.Status, resp.Header)
+				}
 			}
 		}
-		if x.certificate != "" {
-			r.TLS.PeerCertificates = []*x509.Certificate{{}}
-		}
-		w := httptest.NewRecorder()
-		if h.ServeHTTP(w, r); w.Code != x.want {
-			t.Errorf("%+v: %d", x, w.Code)
+		if resp := ask(running.Handler(), "GET", "/livez/other", header...); resp.StatusCode != code {
+			t.Errorf("a path that is no check, with %q: %s", header, resp.Status)
 		}
 	}
 }

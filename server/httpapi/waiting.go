@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
 
@@ -56,12 +55,13 @@ func (a *Waiting) Handler() http.Handler {
 		gateway.RefuseRequest(w, r, status.Error(codes.Unavailable, a.reason()))
 	})
 	noAlarm := func(rpcpb.AlarmType) bool { return false }
-	return newAccess(a.api.cfg.HostWhitelist, a.api.cfg.CORS, withPatroni(splitAPI(refuse, mux), noAlarm))
+	return a.api.cfg.Access.Guard(withPatroni(splitAPI(refuse, mux), noAlarm), a.monitoring())
 }
 
 // MetricsHandler returns the handler for listeners of --listen-metrics-urls.
 func (a *Waiting) MetricsHandler() http.Handler {
-	return web.NewOrigins(a.api.cfg.CORS).GuardCertificates(a.monitoring())
+	mux := a.monitoring()
+	return a.api.cfg.Access.Guard(mux, mux)
 }
 
 // monitoring returns a new mux with the paths of MetricsHandler. Each check of /livez succeeds, and each of

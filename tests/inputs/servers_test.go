@@ -92,12 +92,18 @@ func (x trial) effects(t *testing.T) map[string]string {
 	for _, pattern := range []string{"*/member/snap/db", "*/*/member/snap/db", "*/member/wal", "w", "*.log", "s:0"} {
 		seen[pattern] = fmt.Sprint(filepath.Glob(pattern))
 	}
-	seen["origin"], _ = x.get("/version", "", x.tls)
-	seen["host"], _ = x.get("/version", "a.test", x.tls)
-	seen["stranger"], _ = x.get("/version", "", &tls.Config{InsecureSkipVerify: true})
-	if x.settings["log-level"] != "debug" { // see docs/configuration.md
+	seen["version"], _ = x.get("/version", "", x.tls)
+	// The defaults of these two flags differ, and so does the effect of the level debug; see docs/differences.md.
+	if origins, _ := x.settings["cors"].(string); origins != "" && x.tls == nil {
+		seen["origin"] = x.permittedOrigin(t)
+	}
+	if x.settings["host-whitelist"] != nil {
+		seen["host"], _ = x.get("/version", "a.test", x.tls)
+	}
+	if x.settings["log-level"] != "debug" {
 		seen["profiles"], _ = x.get("/debug/pprof/cmdline", "", x.tls)
 	}
+	seen["stranger"], _ = x.get("/version", "", &tls.Config{InsecureSkipVerify: true})
 	_, metrics := x.get("/metrics", "", x.tls)
 	seen["quota"] = regexp.MustCompile(`(?m)^etcd_server_quota_backend_bytes .*`).FindString(metrics)
 	gates, _ := x.settings["feature-gates"].(string)
@@ -109,13 +115,20 @@ func (x trial) effects(t *testing.T) map[string]string {
 	return seen
 }
 
-// get returns the status with the permitted origin, and the body of a response.
-func (x trial) get(path, host string, config *tls.Config) (summary, body string) {
+// permittedOrigin returns the origin that may read the response to a page of http://a.test:1.
+func (x trial) permittedOrigin(t *testing.T) string {
+	r := must.Get(http.NewRequest(http.MethodGet, x.url+"/version", nil))(t)
+	r.Close = true
+	r.Header.Set("Origin", "http://a.test:1")
+	resp := must.Get((&http.Client{Timeout: limit}).Do(r))(t)
+	must.OK(t, resp.Body.Close())
+	return resp.Header.Get("Access-Control-Allow-Origin")
+}
+
+// get returns the status and the body of a response.
+func (x trial) get(path, host string, config *tls.Config) (status, body string) {
 	r, _ := http.NewRequest(http.MethodGet, x.url+path, nil) // the URL is valid
 	r.Host = host
-	if x.tls == nil { // see docs/differences.md
-		r.Header.Set("Origin", "http://a.test:1")
-	}
 	c := http.Client{Timeout: limit, Transport: &http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true}}
 	resp, err := c.Do(r)
 	if err != nil {
@@ -123,10 +136,7 @@ func (x trial) get(path, host string, config *tls.Config) (summary, body string)
 	}
 	defer resp.Body.Close()
 	b, _ := io.ReadAll(resp.Body) // a short body causes a difference
-	if x.tls != nil {
-		return resp.Status, string(b)
-	}
-	return resp.Status + " " + resp.Header.Get("Access-Control-Allow-Origin"), string(b)
+	return resp.Status, string(b)
 }
 
 // compareLogged compares the settings whose effect takes long to appear. etcd logs them at its start.

@@ -1,4 +1,6 @@
 // Package web contains the rules that the HTTP handlers of members and proxies share.
+//
+// [Access] keeps web pages out: those of other origins (origins.go), and those that use DNS rebinding (hosts.go).
 package web
 
 import (
@@ -10,41 +12,6 @@ import (
 
 // HasCertificate reports whether the client has sent a certificate.
 func HasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 }
-
-// Origins are the origins whose pages are trusted by name.
-type Origins struct{ named *http.CrossOriginProtection }
-
-// NewOrigins returns the origins of a list. "*" names none.
-func NewOrigins(list []string) Origins {
-	o := Origins{http.NewCrossOriginProtection()}
-	for _, origin := range list {
-		_ = o.named.AddTrustedOrigin(origin) // fails for "*" and other texts that are no origin, which no browser sends
-	}
-	return o
-}
-
-// Foreign reports whether a request comes from a page of another origin that is not named.
-func (o Origins) Foreign(r *http.Request) bool {
-	r = r.WithContext(r.Context()) // a shallow copy
-	r.Method = http.MethodPost     // Check permits every GET
-	return o.named.Check(r) != nil
-}
-
-// GuardCertificates returns a handler that refuses foreign requests with a client certificate, and passes
-// all others to next. A browser sends the certificate of its user for pages of all origins.
-func (o Origins) GuardCertificates(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if HasCertificate(r) {
-			w.Header().Add("Vary", "Origin, Sec-Fetch-Site") // the cache of the browser must not answer a foreign page either
-			if o.Foreign(r) {
-				http.Error(w, "web pages of this origin may not use a client certificate: "+
-					"enter the address in the browser, or use a member whose --cors names the origin", http.StatusForbidden)
-				return
-			}
-		}
-		next.ServeHTTP(w, r)
-	})
-}
 
 // Switch returns the value of a parameter that is true or false. It is false if the parameter is missing,
 // and true if its value is empty. With an error, it is false.

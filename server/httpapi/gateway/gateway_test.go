@@ -319,8 +319,7 @@ func TestSocket(t *testing.T) {
 	}
 }
 
-// Web pages of other origins cannot open a connection if --cors names the permitted ones. Browsers send the
-// token as a protocol.
+// Web pages of other origins cannot open a connection unless --cors names them. Browsers send the token as a protocol.
 func TestSocketOrigin(t *testing.T) {
 	url := start(t, func(c *embed.Config) { c.CORS = []string{"http://a.example:8080"} })
 	for origin, want := range map[string]bool{"": true, "http://a.example:8080": true, "http://b.example": false, url: true} {

@@ -572,9 +572,33 @@ func TestOnePortForBoth(t *testing.T) {
 	}
 }
 
-// Browsers of any origin may call; an option narrows that to named origins.
-func TestCORS(t *testing.T) {
+// Without flags, a web page can neither read nor write, be it from another origin or under a name of its own.
+func TestWebPagesAreRefused(t *testing.T) {
+	target.SkipEtcd(t, "it allows all origins and host names by default")
 	m := one(t)
+	for _, x := range []struct {
+		header, value, flag string
+		code                int
+	}{
+		{"Origin", "http://a.example:8080", "--cors", 403},
+		{"Host", "a.example", "--host-whitelist", 421},
+	} {
+		r := m.Do("POST", "/v3/kv/put", `{"key":"aw=="}`, x.header, x.value)
+		if r.Code != x.code || !strings.Contains(r.Body, x.flag) || r.Header.Get("Access-Control-Allow-Origin") != "" {
+			t.Errorf("%s: %+v", x.header, r)
+		}
+		if r := m.Do("GET", "/health", "", x.header, x.value); r.Code != 200 {
+			t.Errorf("a health check with %s: %+v", x.header, r)
+		}
+	}
+	if v := ok(t, m, "/v3/kv/range", `{"key":"aw=="}`); v["kvs"] != nil {
+		t.Errorf("a refused put has written %v", v)
+	}
+}
+
+// --cors lets browsers of any origin call, or those of named origins.
+func TestCORS(t *testing.T) {
+	m := one(t, "--cors", "*")
 	r := m.Do("OPTIONS", "/v3/kv/range", "", "Origin", "http://a.example:8080")
 	if r.Code != 200 || r.Header.Get("Access-Control-Allow-Origin") != "*" || r.Header.Get("Access-Control-Allow-Methods") != "POST, GET, OPTIONS, PUT, DELETE" ||
 		r.Header.Get("Access-Control-Allow-Headers") != "accept, content-type, authorization" {
@@ -597,6 +621,9 @@ func TestHostWhitelist(t *testing.T) {
 	}
 	if r := m.Do("GET", "/version", "", "Host", "bad.example"); r.Code != 421 {
 		t.Errorf("another host: %+v", r)
+	}
+	if r := one(t, "--host-whitelist", "*").Do("GET", "/version", "", "Host", "bad.example"); r.Code != 200 {
+		t.Errorf("all hosts: %+v", r)
 	}
 }
 
