@@ -29,13 +29,15 @@ type tab struct {
 	tolerant atomic.Bool
 }
 
-// startChromium starts a browser that ends with the test. Without Chromium, it skips the test.
+// startChromium starts a browser that ends with the test. Without Chromium, it skips the test. For the browser, all
+// names below .test stand for 127.0.0.1, and all certificates are valid.
 func startChromium(t testing.TB) context.Context {
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(program(t, "chromium", "chromium")), chromedp.StartTimeout(limit), chromedp.WindowSize(1360, 900), chromedp.DisableGPU,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("disable-back-forward-cache", true), // the requests of an earlier page would continue
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"),
+		chromedp.Flag("host-resolver-rules", "MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"),
+		chromedp.Flag("ignore-certificate-errors", true),
 		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // Chromium does not start as root with its sandbox
 	)
 	allocator, release := chromedp.NewExecAllocator(context.Background(), options...)
@@ -72,6 +74,12 @@ func newTab(t testing.TB, browser context.Context, address string) *tab {
 	})
 	b.do(chromedp.EmulateViewport(1360, 860), chromedp.Navigate(address))
 	return b
+}
+
+// visit goes to an address.
+func (b *tab) visit(address string) {
+	b.t.Helper()
+	b.do(chromedp.Navigate(address))
 }
 
 func (b *tab) do(actions ...chromedp.Action[chromedp.Void]) {

@@ -32,7 +32,9 @@ func TestConsole(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(&store{t, s.Client, s.console}, newTab(t, browser, s.console)) })
 	}
-	t.Run("foreign page", func(t *testing.T) { consoleForeignPage(t, browser, s.console) })
+	t.Run("foreign page", func(t *testing.T) {
+		consoleForeignPage(t, browser, newStore(t, cluster.New(t, 1, "--unsafe-no-fsync", "--cors=*")).console)
+	})
 	t.Run("services", func(t *testing.T) {
 		s := newStore(t, cluster.New(t, 1, "--unsafe-no-fsync"))
 		consoleServices(s, newTab(t, browser, s.console))
