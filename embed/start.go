@@ -286,13 +286,7 @@ func (n *Node) secure(m *server.Node, tls security) {
 	n.restoreRecord()
 	tls.secret.guard(m, tls.clients)
 	n.cfg.updateMarker(n.lg)
-	setup := n.readTLS()
-	if setup.ClientsPassAsMembers {
-		n.lg.Warn("a client can use its certificate to pass as a member, and then read and change all data",
-			zap.String("next-step", "set --peer-cert-allowed-cn to the common names of all members, "+
-				"or give the members a CA of their own (docs/tls.md#start-members)"))
-	}
-	n.certificates.last.Store(setup)
+	n.certificates.last.Store(n.readTLS())
 	m.AddToReports(n.addToReport)
 }
 

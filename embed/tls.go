@@ -34,6 +34,7 @@ func (c *Config) tlsFiles(kind string, o TLSOptions, urls []string, lg *zap.Logg
 		CRLFile:          o.CRLFile,
 		AllowedCNs:       o.AllowedCNs,
 		AllowedHostnames: o.AllowedHostnames,
+		OnlyMembers:      kind == "peer",
 		ServerName:       o.ServerName,
 		OnReload: func(files []string, err error) {
 			if err != nil {

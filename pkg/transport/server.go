@@ -30,6 +30,9 @@ func (t TLSOptions) Server() (*ServerTLS, error) {
 	if t.CertFile == "" && t.Issuer == nil {
 		return nil, errors.New("transport: a TLS server needs a certificate: give a cert file and a key file")
 	}
+	if err := t.checkOutgoing(); err != nil {
+		return nil, err
+	}
 	cfg := t.base()
 	cfg.NextProtos = []string{protoHTTP1, protoHTTP2}
 	var pair *cached[*tls.Certificate]
@@ -66,7 +69,8 @@ func (t TLSOptions) Server() (*ServerTLS, error) {
 		if err := revoked.check(s.VerifiedChains); err != nil {
 			return err
 		}
-		return t.checkName(s.VerifiedChains[0][0])
+		leaf := s.VerifiedChains[0][0]
+		return cmp.Or(t.checkName(leaf), t.checkMember(leaf))
 	}
 	return &ServerTLS{cfg, pair, revoked, t.Issuer}, nil
 }

@@ -33,6 +33,8 @@ type TLSOptions struct {
 	// AllowedHostnames are host names. A client's certificate must be valid for one of them. Empty
 	// means any. It cannot be combined with AllowedCNs.
 	AllowedHostnames []string
+	// OnlyMembers makes a server without allowed names refuse each certificate that is not for servers and names no host.
+	OnlyMembers bool
 	// MinVersion and MaxVersion are limits such as tls.VersionTLS12. 0 means TLS 1.2 and the newest
 	// version. See [ParseVersion].
 	MinVersion, MaxVersion uint16

@@ -20,8 +20,9 @@ import (
 
 // Authority is a certificate authority.
 type Authority struct {
-	File     string        // its certificate
-	Validity time.Duration // remaining validity of the certificates that Issue makes
+	File     string             // its certificate
+	Validity time.Duration      // remaining validity of the certificates that Issue makes
+	Usages   []x509.ExtKeyUsage // extended key usages of those certificates
 	t        testing.TB
 	cert     *x509.Certificate
 	key      *ecdsa.PrivateKey
@@ -41,6 +42,7 @@ func New(t testing.TB) *Authority {
 		t:        t,
 		File:     filepath.Join(t.TempDir(), "ca.pem"),
 		Validity: 24 * time.Hour,
+		Usages:   []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		last:     1,
 	}
 	a.key = newKey(t)
@@ -71,7 +73,7 @@ func (a *Authority) Issue(dir, commonName string, hosts ...string) Pair {
 		NotBefore:    time.Now().Add(-time.Hour),
 		NotAfter:     time.Now().Add(a.Validity),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		ExtKeyUsage:  a.Usages,
 	}
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
