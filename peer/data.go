@@ -83,7 +83,7 @@ func (p *progress) Recv() (*peerpb.SnapshotChunk, error) {
 // Data sends the file of the state machine to a member that asks for it.
 func (h handler) Data(req *peerpb.DataRequest, s grpc.ServerStreamingServer[peerpb.SnapshotChunk]) (err error) {
 	begin := time.Now()
-	to, err := h.t.caller(incoming(s.Context()))
+	to, err := h.t.listedCaller(incoming(s.Context()))
 	if err != nil {
 		return err
 	}

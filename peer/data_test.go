@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/services"
 )
 
 // A member gets the file that it asks for, complete, with its position.
@@ -33,6 +34,7 @@ func TestData(t *testing.T) {
 	a.knows(b)
 	a.knows(none)
 	b.knows(a)
+	none.knows(a)
 	fetch := func(to, applied uint64, read func(data io.Reader) error) (index uint64, err error) {
 		err = a.tr.Data(t.Context(), to, &peerpb.DataRequest{Applied: applied}, func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
 			index = meta.GetIndex()
@@ -69,5 +71,23 @@ func TestData(t *testing.T) {
 	}
 	if _, err := fetch(4, 11, nil); !errors.Is(err, ErrUnknownMember) {
 		t.Errorf("an unknown member: %v", err)
+	}
+}
+
+// A caller that a member does not list gets no data file, no entries and no promotion.
+func TestUnlistedCaller(t *testing.T) {
+	stranger := newEnd(t, 1, "")
+	b := newEnd(t, 2, "", func(cfg *Config) {
+		cfg.Data = func(context.Context, *peerpb.DataRequest) (*Snapshot, error) { return fileOf(12, []byte("data")), nil }
+	})
+	stranger.knows(b)
+	ctx := t.Context()
+	ofData := stranger.tr.Data(ctx, 2, &peerpb.DataRequest{}, func(*raftpb.SnapshotMetadata, int64, io.Reader) error { return nil })
+	_, ofEntries := stranger.tr.Windows(ctx, 2, &peerpb.WindowsRequest{EntryBytes: 1})
+	_, ofPromotion := call(ctx, stranger.tr, 2, &peerpb.PromoteRequest{MemberId: 3}, services.PeerClient.Promote)
+	for i, err := range []error{ofData, ofEntries, ofPromotion} {
+		if status.Code(err) != codes.PermissionDenied {
+			t.Errorf("call %d: %v", i, err)
+		}
 	}
 }

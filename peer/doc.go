@@ -70,6 +70,9 @@
 // member. If they do not match, the call fails with FailedPrecondition and a text that names both.
 // Each side logs this once until something changes.
 //
+// Ids catch mistakes, but prove nothing, because Info shows them to each caller. Only certificates keep a program out
+// that claims the id of a member.
+//
 // Two clusters that were founded from the same input have the same ids. So each cluster also has a
 // random number as its origin, which is a part of the replicated state (SameOrigin). Each frame carries
 // that of the sender, since a member may get its data after a stream was opened.

@@ -8,7 +8,9 @@ import (
 	"strconv"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
+	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/internal/base/advice"
@@ -102,6 +104,28 @@ func (t *Transport) caller(md values) (from uint64, err error) {
 	}
 	t.logOnce(from, inward, "", nil)
 	return from, nil
+}
+
+// listedCaller is like caller, but also refuses an id that is not among the members. It guards the calls that hand out
+// data or a vote. Other calls must pass, because a member that was down learns of new members only from their messages.
+func (t *Transport) listedCaller(md values) (from uint64, err error) {
+	if from, err = t.caller(md); err != nil {
+		return 0, err
+	}
+	if r := (*t.remotes.Load())[from]; r == nil || r.stranger() {
+		return 0, status.Errorf(codes.PermissionDenied, "peer: member %x does not list %x as a member", t.cfg.MemberID, from)
+	}
+	return from, nil
+}
+
+// Certified reports whether the caller of a method of [Service] has a certificate that the peer port has verified.
+func Certified(ctx context.Context) bool {
+	p, found := grpcpeer.FromContext(ctx)
+	if !found {
+		return false
+	}
+	info, _ := p.AuthInfo.(credentials.TLSInfo)
+	return len(info.State.VerifiedChains) > 0
 }
 
 // SameOrigin reports whether two members with the same cluster id can belong to one cluster, given the

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/transport"
@@ -62,7 +63,12 @@ func (t *Transport) checkUnary(
 		return next(ctx, req)
 	}
 	md := incoming(ctx)
-	if _, err := t.caller(md); err != nil {
+	check := t.caller
+	windows, _ := req.(*peerpb.WindowsRequest)
+	if windows.GetEntryBytes() > 0 || info.FullMethod == services.Peer_Promote_FullMethodName {
+		check = t.listedCaller
+	}
+	if _, err := check(md); err != nil {
 		return nil, err
 	}
 	if len(md(keyUrgent)) > 0 {

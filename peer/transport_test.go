@@ -316,6 +316,7 @@ func TestAdmitEndsStream(t *testing.T) {
 func TestCalls(t *testing.T) {
 	a, b := newEnd(t, 1, ""), newEnd(t, 2, socket(t))
 	a.knows(b)
+	b.knows(a)
 	ctx := t.Context()
 	ka, err := a.tr.LeaseKeepAlive(ctx, 2, &peerpb.LeaseKeepAliveRequest{Ids: []int64{4, 5}})
 	if err != nil || len(ka.GetTtls()) != 2 || ka.GetTerm() != 2 {
