@@ -5,17 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/membership"
 )
 
@@ -64,6 +67,9 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 // Join adds a member without data to the cluster. Only the leader does that, and only if it was started
 // with Config.Join, too. A member that replaces itself after damage needs no such setting, and neither does a
 // voter for which a rebuild waits.
+//
+// With authentication, a caller without a member's certificate gets only a place that the cluster already has for its
+// address. Otherwise anybody could copy all data by joining, although adding a member needs root.
 func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
 	// A member of the source may have lost its disk, and still have this address in its --join.
 	info := s.n.admitter.Detector.Info()
@@ -88,16 +94,22 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 	if err := s.n.admitLevel(r.Level); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
-	admit := s.n.Members.changes.Admit
-	if r.Replica {
-		admit = s.n.Members.changes.AdmitReplica
-	}
+	var members []*rpcpb.Member
+	var err error
 	if r.Replaces != 0 {
-		admit = func(ctx context.Context, id uint64, urls []string) ([]*rpcpb.Member, error) {
-			return s.n.Members.changes.Readmit(ctx, r.Replaces, id, urls)
-		}
+		members, err = s.n.Members.changes.Readmit(ctx, r.Replaces, r.Id, r.PeerUrls)
+	} else {
+		members, err = s.n.Members.changes.Admit(ctx, membership.Applicant{
+			ID:         r.Id,
+			PeerURLs:   r.PeerUrls,
+			Replica:    r.Replica,
+			NeedsPlace: s.n.Users().Enabled && !peer.Certified(ctx) && !s.n.rebuildAwaits(ctx, info, r.PeerUrls),
+		})
 	}
-	members, err := admit(ctx, r.Id, r.PeerUrls)
+	if errors.Is(err, membership.ErrNotAnnounced) {
+		err = fmt.Errorf("%w, which is required with authentication unless members have certificates; "+
+			"run `%s`, and leave this member running with its present settings", err, s.n.announceCommand(r))
+	}
 	if errors.Is(err, membership.ErrTaken) {
 		return nil, status.Error(codes.AlreadyExists, err.Error())
 	}
@@ -105,4 +117,29 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
 	return &peerpb.JoinResponse{ClusterId: s.n.clusterID, Members: members, Predecessor: info.Predecessor}, nil
+}
+
+// rebuildAwaits reports whether an unfinished rebuild waits for a voter with these peer URLs. After a rebuild on new
+// machines, only the settings have the addresses of the missing voters.
+func (n *Node) rebuildAwaits(ctx context.Context, info *peerpb.InfoResponse, urls []string) bool {
+	if restored.Awaits(info, urls) {
+		return true
+	}
+	if !n.describeRebuild().GetUnfinished() || len(n.admitter.Advertised()) == 0 {
+		return false
+	}
+	listed := n.listed(ctx).addresses
+	return !slices.ContainsFunc(urls, func(url string) bool { return listed[url] == ask.Address{} })
+}
+
+// announceCommand returns the command that announces a new member. The name in it has no effect on the cluster.
+func (n *Node) announceCommand(r *peerpb.JoinRequest) string {
+	command := "coordd member add new --peer-urls " + keytext.Command(strings.Join(r.PeerUrls, ","))
+	if r.Replica {
+		command += " --replica"
+	}
+	if urls := n.admitter.ClientURLs(); len(urls) > 0 {
+		command += " --endpoints " + keytext.Command(urls[0])
+	}
+	return command + " --user root"
 }

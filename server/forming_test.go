@@ -129,7 +129,7 @@ func TestAdmission(t *testing.T) {
 					if n == nil {
 						continue
 					}
-					_, err := n.Members.changes.Admit(t.Context(), id, []string{url})
+					_, err := n.Members.changes.Admit(t.Context(), membership.Applicant{ID: id, PeerURLs: []string{url}})
 					if errors.Is(err, errs.ErrNotLeader) {
 						continue
 					}

@@ -15,36 +15,42 @@ import (
 	"github.com/coordd/coordd/member"
 )
 
-// ErrTaken is returned by Admit if the new member must take another id.
-var ErrTaken = errors.New("another member has or had this id")
+var (
+	// ErrTaken is returned by Admit if the new member must take another id.
+	ErrTaken = errors.New("another member has or had this id")
+	// ErrNotAnnounced is returned by Admit if the new member needs a place, and no member has its address.
+	ErrNotAnnounced = errors.New("it was not announced")
+)
+
+// Applicant is a member without data that asks to be added.
+type Applicant struct {
+	ID       uint64
+	PeerURLs []string
+	Replica  bool
+	// NeedsPlace admits it only in the place of a listed member: one that an operator has announced with
+	// [Changes.Add], or one that has lost its files.
+	NeedsPlace bool
+}
 
 // Admit adds a member without data at its own request, and returns all members. The new member joins as
-// a learner and gets a vote when it has caught up. Only the leader admits members.
+// a learner and gets a vote when it has caught up, unless it is a replica. Only the leader admits members.
 //
-// If the new member has the address of an old one, that one has lost its files, and the new member takes
-// its place. Admit removes the old member first, so the quorum does not grow meanwhile. A healthy
-// member is never removed: the new member itself must answer at all peer URLs of the old one, and the
+// If the new member has the address of an old one, that one has lost its files or has never started, and the new member
+// takes its place. The old member is removed before the new one gets a vote, so the quorum does not grow meanwhile. A
+// healthy member is never removed: the new member itself must answer at all peer URLs of the old one, and the
 // leader must have no connection to the old one. The names of members have no influence. If the old member
-// was to have no vote, the new one gets none. It never takes the place of a replica.
+// was to have no vote, the new one gets none. A replica and a voter never take each other's place.
 //
 // If Admit is interrupted, the new member calls it again, with the same id.
-func (c *Changes) Admit(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {
-	return c.admit(ctx, id, peerURLs, false)
-}
-
-// AdmitReplica is like [Changes.Admit] for a member that becomes a replica. It never takes the place of a voter.
-func (c *Changes) AdmitReplica(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {
-	if c.State().Level() < formatlevel.ReadReplicas { // before a lost member is removed
+func (c *Changes) Admit(ctx context.Context, a Applicant) ([]*rpcpb.Member, error) {
+	id, replica := a.ID, a.Replica
+	if replica && c.State().Level() < formatlevel.ReadReplicas { // before a lost member is removed
 		return nil, errs.ErrReplicasUnsupported
 	}
-	return c.admit(ctx, id, peerURLs, true)
-}
-
-func (c *Changes) admit(ctx context.Context, id uint64, peerURLs []string, replica bool) ([]*rpcpb.Member, error) {
 	if !c.Leader.IsSelf() {
 		return nil, errs.ErrNotLeader
 	}
-	urls, err := member.ParsePeerURLs(peerURLs)
+	urls, err := member.ParsePeerURLs(a.PeerURLs)
 	if err != nil {
 		return nil, err
 	}
@@ -52,19 +58,25 @@ func (c *Changes) admit(ctx context.Context, id uint64, peerURLs []string, repli
 	if m := set.Get(member.ID(id)); m != nil && !m.Started() && slices.Equal(m.PeerURLs, urls) {
 		return c.List(ctx, false) // added before
 	}
+	if old, begun := replacedBy(set.Get(member.ID(id))); begun {
+		return c.Readmit(ctx, old, id, urls)
+	}
 	if id == 0 || taken(set, member.ID(id)) {
 		return nil, ErrTaken
 	}
-	if err := c.answersAt(ctx, id, urls); err != nil {
-		return nil, err
-	}
 	var lost, rest []*member.Member
 	for _, m := range set.Members() {
-		if slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(urls, u) }) {
+		if hasAddress(m, urls) {
 			lost = append(lost, m)
 		} else {
 			rest = append(rest, m)
 		}
+	}
+	if a.NeedsPlace && len(lost) == 0 {
+		return nil, ErrNotAnnounced
+	}
+	if err := c.answersAt(ctx, id, urls); err != nil {
+		return nil, err
 	}
 	voter := slices.IndexFunc(lost, func(m *member.Member) bool { return !m.IsLearner || m.AutoPromote })
 	if replica && voter >= 0 {
@@ -75,6 +87,9 @@ func (c *Changes) admit(ctx context.Context, id uint64, peerURLs []string, repli
 	if i := slices.IndexFunc(lost, func(m *member.Member) bool { return m.IsReplica }); i >= 0 && !replica {
 		return nil, fmt.Errorf("the read replica %v has the address of this member: start it with --replica, "+
 			"or first run \"coordd member remove %[1]v\" to make it a voter", lost[i].ID)
+	}
+	if a.NeedsPlace { // if the old member were removed first, a second attempt would find no place
+		return c.Readmit(ctx, uint64(lost[max(voter, 0)].ID), id, urls)
 	}
 	vote := !replica && (len(lost) == 0 || voter >= 0)
 	if err := c.checkAdd(rest); err != nil && vote { // do not remove a member if no other one can be added yet
@@ -99,6 +114,11 @@ func (c *Changes) admit(ctx context.Context, id uint64, peerURLs []string, repli
 	c.Logger.Info("added a member at its own request", zap.Stringer("member", member.ID(id)), zap.Strings("peer-urls", urls),
 		zap.Bool("replica", replica))
 	return members, nil
+}
+
+// hasAddress reports whether a member has one of the peer URLs.
+func hasAddress(m *member.Member, urls []string) bool {
+	return slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(urls, u) })
 }
 
 // taken reports whether a member has or had this id, or the same low 16 bits, see package idutil.
@@ -126,6 +146,9 @@ func (c *Changes) replace(ctx context.Context, old *member.Member, id uint64) er
 	}
 	if _, err := c.Remove(ctx, uint64(old.ID)); err != nil {
 		return err
+	}
+	if !old.Started() { // it was only announced
+		return nil
 	}
 	c.Logger.Warn("removed a member that has lost its files; the new member at its address takes its place",
 		zap.Stringer("member", old.ID), zap.String("name", old.Name), zap.Stringer("new-member", member.ID(id)))

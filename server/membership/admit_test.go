@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,12 +38,19 @@ func TestRefusedAdmissions(t *testing.T) {
 	at := func(id member.ID) []string { return []string{"http://" + id.String() + ":2380"} }
 	type request func(c *Changes) ([]*rpcpb.Member, error)
 	admit := func(id uint64, place member.ID) request {
-		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Admit(ctx, id, at(place)) }
+		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Admit(ctx, Applicant{ID: id, PeerURLs: at(place)}) }
 	}
 	readmit := func(old, id uint64, place member.ID) request {
 		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Readmit(ctx, old, id, at(place)) }
 	}
-	admitReplica := func(c *Changes) ([]*rpcpb.Member, error) { return c.AdmitReplica(ctx, 9, at(3)) }
+	admitReplica := func(c *Changes) ([]*rpcpb.Member, error) {
+		return c.Admit(ctx, Applicant{ID: 9, PeerURLs: at(3), Replica: true})
+	}
+	stranger := func(place member.ID) request {
+		return func(c *Changes) ([]*rpcpb.Member, error) {
+			return c.Admit(ctx, Applicant{ID: 9, PeerURLs: at(place), NeedsPlace: true})
+		}
+	}
 	addReplica := func(c *Changes) ([]*rpcpb.Member, error) {
 		_, members, err := c.AddReplica(ctx, at(9))
 		return members, err
@@ -59,6 +67,9 @@ func TestRefusedAdmissions(t *testing.T) {
 	}{
 		"place of a connected member":   {admit(9, 2), 9, false, "still runs"},
 		"place of the leader":           {admit(9, 1), 9, false, "still runs"},
+		"stranger at a new address":     {stranger(9), 9, false, ErrNotAnnounced},
+		"stranger for a running member": {stranger(2), 9, false, "still runs"},
+		"stranger that is elsewhere":    {stranger(3), 8, false, "another member answers"},
 		"replica below its level":       {admitReplica, 9, false, errs.ErrReplicasUnsupported},
 		"added replica below its level": {addReplica, 9, false, errs.ErrReplicasUnsupported},
 		"removal of the id 0":           {removeZero, 0, false, errs.ErrMemberNotFound},
@@ -85,5 +96,46 @@ func TestRefusedAdmissions(t *testing.T) {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
 		})
+	}
+}
+
+// interrupted is a ChangeLog that applies each change to a set, but reports the one with a given number as timed out.
+type interrupted struct {
+	set *member.Set
+	at  uint64
+}
+
+func (l interrupted) ChangeMembers(_ context.Context, number uint64, build func(member.Request) *raftpb.ConfChange) error {
+	_, err := l.set.ApplyChange(build(member.Request{Number: number}))
+	if number == l.at {
+		return errs.ErrTimeout
+	}
+	return err
+}
+
+func (leads) Depose(context.Context, uint64) {}
+
+// A member that needs a place does not lose it if its admission is interrupted, or if it is announced meanwhile.
+func TestInterruptedAdmissionKeepsPlace(t *testing.T) {
+	for step := uint64(1); step <= 3; step++ {
+		m, peers := newMembership(t)
+		a := Applicant{ID: 9, PeerURLs: []string{"http://3:2380"}, NeedsPlace: true}
+		must.Get(peers.set.ApplyChange(member.NewUpdate(member.Request{}, 3, a.PeerURLs)))(t)
+		c := NewChanges(m, ChangeOptions{
+			Replicated: interrupted{peers.set, peers.set.Changes() + step},
+			Leader:     leads{self: true},
+			Blank:      func(context.Context, string) (uint64, error) { return a.ID, nil },
+		})
+		if _, err := c.Admit(t.Context(), a); !errors.Is(err, errs.ErrTimeout) {
+			t.Fatalf("step %d: %v", step, err)
+		}
+		if step == 2 {
+			_, _, err := c.Add(t.Context(), a.PeerURLs, false)
+			must.OK(t, err)
+		}
+		members := must.Get(c.Admit(t.Context(), a))(t)
+		if got := c.Get(a.ID); len(members) != 4 || got == nil || !got.AutoPromote || !slices.Equal(got.PeerURLs, a.PeerURLs) {
+			t.Errorf("step %d: the members are %v", step, members)
+		}
 	}
 }

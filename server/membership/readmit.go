@@ -12,7 +12,19 @@ import (
 	"github.com/coordd/coordd/member"
 )
 
-// Readmit replaces the member old, whose files are damaged, by a member with a new id, and returns all
+// placeholder is the format of the peer URL that a new member has while it replaces the member with a given id.
+const placeholder = "unix://returning-%x:0"
+
+// replacedBy returns the member that m has begun to replace. m may be nil.
+func replacedBy(m *member.Member) (old uint64, begun bool) {
+	if m == nil || len(m.PeerURLs) != 1 {
+		return 0, false
+	}
+	_, err := fmt.Sscanf(m.PeerURLs[0], placeholder, &old)
+	return old, err == nil
+}
+
+// Readmit replaces the member old, whose files are damaged or missing, by a member with a new id, and returns all
 // members. The new member gets the role and the peer URLs of the old one, and must answer at all of them. Only the
 // leader readmits members.
 //
@@ -30,7 +42,7 @@ func (c *Changes) Readmit(ctx context.Context, old, id uint64, peerURLs []string
 	if err := c.answersAt(ctx, id, urls); err != nil {
 		return nil, err
 	}
-	nowhere := []string{fmt.Sprintf("unix://returning-%x:0", old)}
+	nowhere := []string{fmt.Sprintf(placeholder, old)}
 	if c.Get(id) == nil {
 		if err := c.addSuccessor(ctx, old, id, nowhere); err != nil {
 			return nil, err
@@ -40,7 +52,11 @@ func (c *Changes) Readmit(ctx context.Context, old, id uint64, peerURLs []string
 	case m == nil || m.Started():
 		return nil, ErrTaken
 	case slices.Equal(m.PeerURLs, nowhere):
-		if lost := c.Get(old); lost != nil {
+		for _, lost := range c.State().Members() {
+			// An operator may have announced the address again after old was removed.
+			if uint64(lost.ID) != old && !hasAddress(lost, urls) {
+				continue
+			}
 			if err := c.replace(ctx, lost, id); err != nil {
 				return nil, err
 			}

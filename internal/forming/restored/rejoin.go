@@ -45,9 +45,8 @@ func JoinedVoters(peerInfo *peerpb.InfoResponse) uint32 {
 //
 // An address is not awaited while a member that has started has it, so nobody takes the place of that member.
 //
-// The wait needs no time limit, because it grants nothing new. Whoever may use the peer port is trusted like a member,
-// and in any cluster, a peer at the address of a stopped voter can replace that voter, as after damage. The command
-// member remove --missing ends the wait.
+// The wait needs no time limit, because it grants nothing new: in any cluster, a peer at the address of a stopped voter
+// can replace that voter, as after damage. The command member remove --missing ends the wait.
 func Awaits(peerInfo *peerpb.InfoResponse, urls []string) bool {
 	for _, m := range peerInfo.Members {
 		if m.Name != "" && slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(urls, url) }) {

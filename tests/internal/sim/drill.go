@@ -119,7 +119,7 @@ func (d *drill) build() bool {
 	d.idle(time.Second)
 	d.early = d.copyOf(all[0])
 	for _, m := range all[len(founders):] {
-		if !d.way.join {
+		if !d.way.join || d.users && !d.network.certified {
 			d.add(m.url, false)
 		}
 		d.setFlags(m, all[:m.i+1], false)

@@ -2,10 +2,15 @@ package sim
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"time"
+
+	"google.golang.org/grpc/credentials"
+	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -63,6 +68,10 @@ func (f *forming) Found(ctx context.Context, to asking.Address, r *peerpb.FoundR
 
 // Join implements ask.Network.
 func (f *forming) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+	if f.m.c.network.certified {
+		verified := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{}}}
+		ctx = grpcpeer.NewContext(ctx, &grpcpeer.Peer{AuthInfo: credentials.TLSInfo{State: verified}})
+	}
 	return ask(ctx, f, url, r, peer.Service.Join)
 }
 
