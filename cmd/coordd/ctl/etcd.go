@@ -25,7 +25,7 @@ var additions = []string{
 	"etcdctl lease isolate", "etcdctl lease share", "etcdctl lease owners", "etcdctl lease list --owner", "etcdctl lease timetolive --owner",
 	"etcdctl get --at", "etcdctl get --since", "etcdctl get --until", "etcdctl watch --since", "etcdctl watch --times",
 	"etcdctl auth enable --add-root", "etcdctl member remove --if-exists", "etcdctl member add --replica",
-	"etcdctl member remove --keep", "etcdctl member remove --missing",
+	"etcdctl member remove --keep", "etcdctl member remove --missing", "etcdctl member add --if-missing",
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",
 	"etcdctl make-mirror --dest-credentials", "etcdctl make-mirror --dest-secret-file",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",

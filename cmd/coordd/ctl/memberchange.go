@@ -21,7 +21,7 @@ import (
 
 func newMemberAdd(s *settings) *cobra.Command {
 	var urls []string
-	var learner, replica bool
+	var learner, replica, ifMissing bool
 	c := &cobra.Command{
 		Use:   "add <name>",
 		Short: "Add a member to the cluster",
@@ -35,6 +35,11 @@ func newMemberAdd(s *settings) *cobra.Command {
 				return exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+				if ifMissing {
+					if present, err := showIfPresent(ctx, c, p, args[0], urls); present || err != nil {
+						return err
+					}
+				}
 				add := c.MemberAdd
 				if replica {
 					add = c.MemberAddAsReplica
@@ -67,7 +72,22 @@ func newMemberAdd(s *settings) *cobra.Command {
 	c.Flags().StringSliceVar(&urls, "peer-urls", nil, "URLs at which the other members reach the new member")
 	c.Flags().BoolVar(&learner, "learner", false, "keep the member without a vote until it is promoted")
 	c.Flags().BoolVar(&replica, "replica", false, "add a read replica: like --learner, but the member serves clients")
+	c.Flags().BoolVar(&ifMissing, "if-missing", false, "succeed without a change if a member has this name or one of these peer URLs")
 	return c
+}
+
+// showIfPresent reports whether a member has a name or one of the peer URLs, and prints that. A majority confirms the list.
+func showIfPresent(ctx context.Context, c *client.Client, p *output.Printer, name string, urls []string) (present bool, err error) {
+	r, err := c.MemberList(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, m := range r.Members {
+		if name != "" && m.Name == name || slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(urls, url) }) {
+			return true, p.Show(output.Done(r, "Member %16x is already in cluster %16x", m.ID, r.Header.GetClusterId()))
+		}
+	}
+	return false, nil
 }
 
 // memberAddView returns the view of a new member. The simple form contains the environment variables
@@ -113,7 +133,8 @@ func newMemberRemove(s *settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove <name or id>",
 		Short: "Remove a member from the cluster",
-		Long: "Removes a member, which then stops. It cannot rejoin with its old data directory.\n\n" +
+		Long: "Removes a member, which then stops. It cannot rejoin with its old data directory. A member has no name\n" +
+			"before its first start, so its peer URL counts as a name, too.\n\n" +
 			"While the voters have different data, a removal can give some of them a majority, which overwrites the data of\n" +
 			"the others. Such a removal needs --keep. `coordd doctor --details` prints a safe order.",
 		Example: "  coordd member remove m3",
@@ -158,7 +179,9 @@ func (s *settings) showIfAbsent(cmd *cobra.Command, arg string) (absent bool, er
 			return exit.Errorf(exit.Arguments, "--if-exists needs the list of members, but a proxy lists itself: set --endpoints to members")
 		}
 		id, notID := strconv.ParseUint(arg, 16, 64)
-		is := func(m *rpcpb.Member) bool { return m.Name == arg || notID == nil && m.ID == id || isDecimalID(arg, m) }
+		is := func(m *rpcpb.Member) bool {
+			return isNamed(arg, m) || notID == nil && m.ID == id || isDecimalID(arg, m)
+		}
 		if slices.ContainsFunc(r.Members, is) {
 			return nil
 		}

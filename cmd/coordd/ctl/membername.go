@@ -17,6 +17,11 @@ import (
 // names.
 const longID = 12
 
+// isNamed reports whether an argument is the name or a peer URL of a member.
+func isNamed(arg string, m *rpcpb.Member) bool {
+	return m.Name == arg || slices.Contains(m.PeerURLs, arg)
+}
+
 // isDecimalID reports whether an argument is the id of a member as -w json prints it.
 func isDecimalID(arg string, m *rpcpb.Member) bool {
 	return m.ID != 0 && arg == strconv.FormatUint(m.ID, 10)
@@ -56,7 +61,7 @@ func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error)
 		if notID == nil && m.ID == id {
 			return id, nil
 		}
-		if m.Name == arg && arg != "" && m.ID != 0 {
+		if isNamed(arg, m) && arg != "" && m.ID != 0 {
 			named = append(named, m.ID)
 		}
 	}

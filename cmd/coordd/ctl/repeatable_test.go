@@ -43,3 +43,15 @@ func TestRemoveIfExists(t *testing.T) {
 		l.want("member remove --if-exists m4", 1) // m1 alone cannot know
 	})
 }
+
+// A member that has never started has no name, so its peer URL identifies it.
+func TestAddIfMissing(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.want("member add m1 --if-missing --peer-urls http://moved:2380", 0, "is already in")
+		l.want("member add m2 --if-missing --peer-urls http://m2:2380", 0, "added to")
+		l.want("member add m2 --if-missing --peer-urls http://m2:2380", 0, "is already in")
+		l.want("member remove --if-exists http://m2:2380", 0, "removed from")
+		l.want("member remove --if-exists http://m2:2380", 0, "has no member")
+	})
+}
