@@ -126,7 +126,7 @@ func (k *kubelet) run(ctx context.Context, p pod) {
 		}
 		var exit *exec.ExitError
 		switch {
-		case p.Spec.RestartPolicy == "Always" || err != nil && !errors.As(err, &exit):
+		case p.Spec.RestartPolicy == "Always", err != nil && (p.Spec.RestartPolicy == "OnFailure" || !errors.As(err, &exit)):
 			return true
 		case err != nil:
 			k.report(ctx, p, "Failed", false)

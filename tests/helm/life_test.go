@@ -28,7 +28,7 @@ func TestOnKubernetes(t *testing.T) {
 	var wg sync.WaitGroup
 	stories := map[string]func(*site){
 		"scaling": scaling, "volumes": volumes, "rollback": rollback, "plain": plain,
-		"secret": withSecret, "adding": addSecret,
+		"secret": withSecret, "adding": addSecret, "password": onlyPassword,
 		"quorum": lostQuorum, "empty": lostVolumes, "time": pointInTime, "crash": crashLoop,
 		"refusal": refusal, "directory": newDirectory, "earlier": fromLastRelease,
 	}
@@ -184,6 +184,22 @@ func rollback(s *site) {
 		s.run("kubectl delete pvc data-"+name, "kubectl delete pod "+name)
 	}
 	s.continues(first, 3)
+}
+
+// onlyPassword scales a release whose new members must be announced, because they have no certificates.
+func onlyPassword(s *site) {
+	s.run("kubectl create secret generic store-root --from-file password",
+		"helm install store examples/helm/coordd --set image.repository=coordd,image.tag=v1,replicas=1 "+
+			"--set insecure=true,auth.enabled=true,auth.secret=store-root",
+		"kubectl exec -it store-0 -- coordd put greeting hello --user root")
+	first := s.serves(1)
+	s.run(upgrade + "--set replicas=3 --wait")
+	s.continues(first, 3)
+
+	// Scaling down also removes a member whose pod has never joined.
+	s.run("kubectl exec -it store-0 -- coordd member add store-3 --user root --peer-urls http://store-3.store-members.password.svc:2380",
+		upgrade+"--set replicas=1")
+	s.continues(first, 1)
 }
 
 // plain begins without any protection, and then adds TLS from existing Secrets.

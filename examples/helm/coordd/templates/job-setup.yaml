@@ -26,6 +26,11 @@ volumeMounts:
 {{- end }}
 {{- end }}
 
+{{- /* "true" if new members must be announced, and otherwise "". */}}
+{{- define "coordd.announces" -}}
+{{ if and .Values.auth.enabled (not .Values.tls.peers.enabled) }}true{{ end }}
+{{- end }}
+
 {{- if not .Values.offline.args }}
 {{- $shrinks := gt (int (include "coordd.installedMembers" .)) (int .Values.replicas) }}
 apiVersion: batch/v1
@@ -55,6 +60,12 @@ spec:
         - name: remove-{{ $i }}
           args: [member, remove, --if-exists, "{{ include "coordd.name" $ }}-{{ $i }}"]
           {{- include "coordd.command" $ | nindent 10 }}
+        {{- if include "coordd.announces" $ }}
+        # A member that was announced has no name until its pod has joined.
+        - name: withdraw-{{ $i }}
+          args: [member, remove, --if-exists, "http://{{ include "coordd.name" $ }}-{{ $i }}.{{ include "coordd.domain" $ }}:2380"]
+          {{- include "coordd.command" $ | nindent 10 }}
+        {{- end }}
         {{- end }}
       containers:
         - name: coordd
