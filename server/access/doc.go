@@ -46,7 +46,7 @@
 //
 // At most half of the processors run bcrypt. The addresses of clients take turns.
 //
-// The number of different passwords that one address may try for one user is limited. More are refused
+// The number of different wrong passwords that one address may try for one user is limited. More are refused
 // for some seconds, the right one included, since its answer would otherwise reveal it. Other addresses
 // and users are not affected, nor is a program that repeats the same wrong password. Clients behind a
 // proxy share its address.

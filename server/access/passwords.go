@@ -24,7 +24,7 @@ const (
 	maxVerified = 10_000      // passwords whose result is kept, for right and for wrong ones each
 	maxChecks   = 1000        // different passwords that are checked or wait for it
 	maxGuessers = 10_000      // pairs of a user and an address whose guesses are counted
-	maxGuesses  = 10          // different passwords that an address may try for a user at once
+	maxGuesses  = 10          // different wrong passwords that an address may try for a user at once
 	guessPause  = time.Second // time after which it may try one more
 )
 
@@ -38,8 +38,15 @@ type passwords struct {
 
 	mu           sync.Mutex
 	right, wrong *lru[digest, struct{}]
-	guessers     *lru[digest, *rate.Limiter]
+	guessers     *lru[digest, *guesses]
 	checks       map[digest]chan struct{} // running checks; each channel is closed at the end
+}
+
+// guesses limits the wrong passwords of one address for one user. passwords.mu guards it.
+type guesses struct {
+	wrong *rate.Limiter
+	// running is the number of checks without a result. Each reserves a guess, because its password may be wrong.
+	running int
 }
 
 // digest is a keyed hash of some strings.
@@ -53,7 +60,7 @@ func newPasswords(cost int, lg *zap.Logger) *passwords {
 		workers:  newWorkers(),
 		right:    newLRU[digest, struct{}](maxVerified),
 		wrong:    newLRU[digest, struct{}](maxVerified),
-		guessers: newLRU[digest, *rate.Limiter](maxGuessers),
+		guessers: newLRU[digest, *guesses](maxGuessers),
 		checks:   make(map[digest]chan struct{}),
 	}
 	_, _ = rand.Read(p.key[:]) // never returns an error
@@ -102,7 +109,7 @@ func (p *passwords) verify(ctx context.Context, u *auth.User, name, password str
 		switch {
 		case done == nil:
 			return err
-		case !mine:
+		case mine == nil:
 			select {
 			case <-done: // the next call of begin returns the result, unless the check was canceled
 			case <-ctx.Done():
@@ -110,71 +117,69 @@ func (p *passwords) verify(ctx context.Context, u *auth.User, name, password str
 			}
 			continue
 		}
-		if p.limited(guesser) {
-			p.lg.Warn("too many wrong passwords, new ones are refused for a while", zap.String("user", short(name)), zap.String("remote-addr", origin))
-		}
 		if busy := p.workers.run(ctx, origin, func() { err = p.check(hash, []byte(password)) }); busy != nil {
 			err = busy
 		}
-		p.end(id, err)
+		if p.end(id, mine, err) {
+			p.lg.Warn("too many wrong passwords, new ones are refused for a while",
+				zap.String("user", short(name)),
+				zap.String("remote-addr", origin))
+		}
 		return err
 	}
 }
 
 // begin returns the result for a password if it is known, or if the guesser must wait. Then done is nil.
-// Otherwise, done is closed at the end of the check. If mine is set, the caller must check the password
-// and call end.
-func (p *passwords) begin(id, guesser digest) (done chan struct{}, mine bool, err error) {
+// Otherwise, done is closed at the end of the check. If mine is not nil, the caller must check the password
+// and pass mine to end.
+func (p *passwords) begin(id, guesser digest) (done chan struct{}, mine *guesses, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The limit comes first: otherwise, the answer for the right password would be faster than this
 	// refusal, at any rate of guesses.
-	guesses, counted := p.guessers.get(guesser)
-	if counted && guesses.Tokens() < 1 {
-		return nil, false, errs.ErrTooManyRequests
+	g, counted := p.guessers.get(guesser)
+	if counted && g.wrong.Tokens() < float64(g.running+1) {
+		return nil, nil, errs.ErrTooManyRequests
 	}
 	if _, ok := p.right.get(id); ok {
-		return nil, false, nil
+		return nil, nil, nil
 	}
 	if _, ok := p.wrong.get(id); ok {
-		return nil, false, errs.ErrAuthFailed
+		return nil, nil, errs.ErrAuthFailed
 	}
 	if done = p.checks[id]; done != nil {
-		return done, false, nil
+		return done, nil, nil
 	}
 	if len(p.checks) >= maxChecks {
-		return nil, false, errs.ErrTooManyRequests
+		return nil, nil, errs.ErrTooManyRequests
 	}
 	if !counted {
-		guesses = rate.NewLimiter(rate.Every(guessPause), maxGuesses)
-		p.guessers.put(guesser, guesses)
+		g = &guesses{wrong: rate.NewLimiter(rate.Every(guessPause), maxGuesses)}
+		p.guessers.put(guesser, g)
 	}
-	guesses.Allow()
+	g.running++
 	done = make(chan struct{})
 	p.checks[id] = done
-	return done, true, nil
+	return done, g, nil
 }
 
-// end stores the result of a check. err may also be the reason why there was no check.
-func (p *passwords) end(id digest, err error) {
+// end stores the result of a check, and reports whether a wrong password has used up the last guess. err may also be
+// the reason why there was no check.
+func (p *passwords) end(id digest, g *guesses, err error) (exhausted bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	g.running--
 	switch {
 	case err == nil:
 		p.right.put(id, struct{}{})
 	case errors.Is(err, errs.ErrAuthFailed):
 		p.wrong.put(id, struct{}{})
+		g.wrong.Allow() // begin has reserved this guess
+		exhausted = g.wrong.Tokens() < 1
 	}
 	close(p.checks[id])
 	delete(p.checks, id)
-}
-
-// limited reports whether the next guess will be refused.
-func (p *passwords) limited(guesser digest) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	guesses, ok := p.guessers.get(guesser)
-	return ok && guesses.Tokens() < 1
+	return exhausted
 }
 
 // check compares a password with a hash, which is empty for an unknown user. A wrong password takes as

@@ -149,6 +149,52 @@ func TestGuessesAreLimited(t *testing.T) {
 	})
 }
 
+// Neither a rotation of passwords nor logins that end before their check use up guesses.
+func TestOnlyWrongPasswordsAreGuesses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := started(t, Options{})
+		for i := range 2 * maxGuesses {
+			m.setPassword("u", fmt.Sprint("new", i))
+			wantLogin(t, m, "10.0.0.1", "u", fmt.Sprint("new", i), nil)
+		}
+
+		slots := m.passwords.workers.slots
+		for range cap(slots) {
+			slots <- struct{}{}
+		}
+		for i := range 2 * maxGuesses {
+			ctx, cancel := context.WithTimeout(from(t.Context(), "10.0.0.1"), time.Millisecond)
+			if _, err := m.Login(ctx, "u", fmt.Sprint("unchecked", i)); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("login while all workers are busy: %v", err)
+			}
+			cancel()
+		}
+		for range cap(slots) {
+			<-slots
+		}
+
+		for i := range maxGuesses {
+			wantLogin(t, m, "10.0.0.1", "u", fmt.Sprint("wrong", i), errs.ErrAuthFailed)
+		}
+		wantLogin(t, m, "10.0.0.1", "u", "one more", errs.ErrTooManyRequests)
+	})
+}
+
+// Passwords that arrive together cannot exceed the limit while their checks run.
+func TestConcurrentGuessesAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, release := blocked(t)
+		var wg sync.WaitGroup
+		for i := range maxGuesses {
+			wg.Go(func() { wantLogin(t, m, "10.0.0.1", "u", fmt.Sprint(i), errs.ErrAuthFailed) })
+		}
+		synctest.Wait()
+		wantLogin(t, m, "10.0.0.1", "u", "one more", errs.ErrTooManyRequests)
+		release()
+		wg.Wait()
+	})
+}
+
 // A program that repeats the same wrong password does not keep others at its address from logging in.
 func TestRepeatedWrongPassword(t *testing.T) {
 	m := started(t, Options{})
