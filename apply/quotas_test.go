@@ -206,7 +206,7 @@ func TestQuotasAgainstModel(t *testing.T) {
 				exact++
 			}
 		}
-		due := slices.ContainsFunc(list, func(q quota.Usage) bool { return q.Counting })
+		due := slices.ContainsFunc(list, (*coorddpb.Quota).GetCounting)
 		if !slices.Equal(prefixes, slices.Sorted(maps.Keys(m.limits))) || due != r.m.Quotas.Due() {
 			t.Fatalf("the quotas %v, with a count due: %v; want %v", list, r.m.Quotas.Due(), m.limits)
 		}

@@ -1,52 +1,43 @@
 package server
 
+// Metrics need no login, and a prefix often names a tenant. So they describe only the fullest quota, without a label. A
+// hash of the prefix would let anybody test guessed names.
+
 import (
-	"strconv"
-	"unicode/utf8"
+	"cmp"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/coordd/coordd/internal/tables/quota"
+	"github.com/coordd/coordd/api/coorddpb"
 )
-
-// quotaMetric is a metric with a value for each quota.
-type quotaMetric struct {
-	desc  *prometheus.Desc
-	kind  prometheus.ValueType
-	value func(quota.Usage) (value int64, exists bool)
-}
 
 // registerQuotas registers the metrics of quotas.
 func registerQuotas(r *registry, n *Node) {
-	var descs []*prometheus.Desc
-	desc := func(name, help string) *prometheus.Desc {
-		descs = append(descs, prometheus.NewDesc(name, help, []string{"prefix"}, nil))
-		return descs[len(descs)-1]
-	}
-	metrics := []quotaMetric{
-		{desc("coordd_quota_keys", "Number of keys below a prefix that has a quota."),
-			prometheus.GaugeValue, func(q quota.Usage) (int64, bool) { return q.Keys, true }},
-		{desc("coordd_quota_bytes", "Size of the keys below a prefix that has a quota, with their history."),
-			prometheus.GaugeValue, func(q quota.Usage) (int64, bool) { return q.Bytes, true }},
-		{desc("coordd_quota_max_keys", "Maximum number of keys below a prefix."),
-			prometheus.GaugeValue, func(q quota.Usage) (int64, bool) { return q.MaxKeys, q.MaxKeys > 0 }},
-		{desc("coordd_quota_max_bytes", "Maximum number of bytes below a prefix."),
-			prometheus.GaugeValue, func(q quota.Usage) (int64, bool) { return q.MaxBytes, q.MaxBytes > 0 }},
-		{desc("coordd_quota_refusals_total",
-			"Number of writes that the quota of a prefix has refused, at this member or after replication."),
-			prometheus.CounterValue, func(q quota.Usage) (int64, bool) { return q.Refused, true }},
-	}
-	r.add(&collector{descs, func(out chan<- prometheus.Metric) {
-		for _, q := range n.data.Quotas().List() {
-			label := string(q.Prefix)
-			if !utf8.ValidString(label) || label[0] == '"' { // so no two prefixes have the same label
-				label = strconv.Quote(label)
-			}
-			for _, m := range metrics {
-				if value, exists := m.value(q); exists {
-					out <- prometheus.MustNewConstMetric(m.desc, m.kind, float64(value), label)
-				}
-			}
+	list := func() []*coorddpb.Quota { return n.data.Quotas().List() }
+	r.add(fullestQuota(list, "keys", "Number of keys", (*coorddpb.Quota).GetKeys, (*coorddpb.Quota).GetMaxKeys))
+	r.add(fullestQuota(list, "bytes", "Size of the keys and their history",
+		(*coorddpb.Quota).GetBytes, (*coorddpb.Quota).GetMaxBytes))
+	r.add(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "coordd_quota_refusals_total",
+		Help: "Number of writes that the quotas of prefixes have refused, at this member or after replication.",
+	}, func() float64 { return float64(n.data.Quotas().Refused()) }))
+}
+
+// fullestQuota returns the usage and the limit of the quota that is nearest to its limit of a unit. Both are absent if
+// no quota has such a limit.
+func fullestQuota(list func() []*coorddpb.Quota, unit, what string, used, limit func(*coorddpb.Quota) int64) *collector {
+	prefix := "the prefix that is nearest to its limit of " + unit + "."
+	usedDesc := prometheus.NewDesc("coordd_quota_"+unit, what+" below "+prefix, nil, nil)
+	limitDesc := prometheus.NewDesc("coordd_quota_max_"+unit, "Maximum number of "+unit+" below "+prefix, nil, nil)
+	share := func(q *coorddpb.Quota) float64 { return float64(used(q)) / float64(limit(q)) }
+	return &collector{[]*prometheus.Desc{usedDesc, limitDesc}, func(out chan<- prometheus.Metric) {
+		limited := slices.DeleteFunc(list(), func(q *coorddpb.Quota) bool { return limit(q) == 0 })
+		if len(limited) == 0 {
+			return
 		}
-	}})
+		q := slices.MaxFunc(limited, func(a, b *coorddpb.Quota) int { return cmp.Compare(share(a), share(b)) })
+		out <- prometheus.MustNewConstMetric(usedDesc, prometheus.GaugeValue, float64(used(q)))
+		out <- prometheus.MustNewConstMetric(limitDesc, prometheus.GaugeValue, float64(limit(q)))
+	}}
 }

@@ -53,7 +53,7 @@ func (k *Keys) ReadableQuotas(ctx context.Context) (list []*coorddpb.Quota) {
 	users, caller := k.data.Users(), auth.FromContext(ctx)
 	for _, q := range all {
 		if !users.Enabled || users.Read(caller, q.Prefix, kvpb.PrefixEnd(q.Prefix)) == nil {
-			list = append(list, q.Quota)
+			list = append(list, q)
 		}
 	}
 	return list

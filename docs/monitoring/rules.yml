@@ -239,12 +239,12 @@ groups:
           runbook_url: "docs/alerts.md#coorddspacelow"
       - alert: CoorddPrefixQuotaLow
         expr: |
-          max by (job, prefix) (coordd_quota_keys / coordd_quota_max_keys) >= 0.8
-          or max by (job, prefix) (coordd_quota_bytes / coordd_quota_max_bytes) >= 0.8
+          max by (job) (coordd_quota_keys / coordd_quota_max_keys) >= 0.8
+          or max by (job) (coordd_quota_bytes / coordd_quota_max_bytes) >= 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}: the prefix {{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota."
+          summary: "{{ $labels.job }}: a prefix has used {{ $value | humanizePercentage }} of its quota. coordd doctor names it."
           runbook_url: "docs/alerts.md#coorddprefixquotalow"
       - alert: CoorddBackupFails
         expr: |

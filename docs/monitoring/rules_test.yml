@@ -368,18 +368,17 @@ tests:
   - name: CoorddPrefixQuotaLow
     interval: 1m
     input_series:
-      - {series: 'coordd_quota_keys{job="coordd", instance="a", prefix="/shop/"}', values: '1x20'}
-      - {series: 'coordd_quota_max_keys{job="coordd", instance="a", prefix="/shop/"}', values: '10x20'}
-      - {series: 'coordd_quota_bytes{job="coordd", instance="a", prefix="/shop/"}', values: '900x20'}
-      - {series: 'coordd_quota_max_bytes{job="coordd", instance="a", prefix="/shop/"}', values: '1000x20'}
-      - {series: 'coordd_quota_bytes{job="coordd", instance="a", prefix="/no-limit/"}', values: '900x20'}
+      - {series: 'coordd_quota_keys{job="coordd", instance="a"}', values: '1x20'}
+      - {series: 'coordd_quota_max_keys{job="coordd", instance="a"}', values: '10x20'}
+      - {series: 'coordd_quota_bytes{job="coordd", instance="a"}', values: '900x20'}
+      - {series: 'coordd_quota_max_bytes{job="coordd", instance="a"}', values: '1000x20'}
     alert_rule_test:
       - {alertname: CoorddPrefixQuotaLow, eval_time: 9m}
       - alertname: CoorddPrefixQuotaLow
         eval_time: 12m
         exp_alerts:
-          - exp_labels: {severity: warning, job: coordd, prefix: /shop/}
-            exp_annotations: {summary: "coordd: the prefix /shop/ has used 90% of its quota.", runbook_url: "docs/alerts.md#coorddprefixquotalow"}
+          - exp_labels: {severity: warning, job: coordd}
+            exp_annotations: {summary: "coordd: a prefix has used 90% of its quota. coordd doctor names it.", runbook_url: "docs/alerts.md#coorddprefixquotalow"}
 
   - name: CoorddBackupFails
     interval: 1m

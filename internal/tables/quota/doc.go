@@ -41,6 +41,6 @@
 //
 // # Goroutines and locks
 //
-// Only the apply loop changes a [Table]. Any goroutine may call List, Get, Due, Tight and Count. Table.mu guards what
-// those read. It is held only to copy or change numbers, and the apply loop reads without it.
+// Only the apply loop changes a [Table]. Any goroutine may call List, Get, Refused, Due, Tight and Count. Table.mu
+// guards what those read. It is held only to copy or change numbers, and the apply loop reads without it.
 package quota

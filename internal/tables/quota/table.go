@@ -40,10 +40,8 @@ type quota struct {
 	counted       int64
 	base, written int64
 
-	keys int64
-	// refused counts the refused writes since the table was opened. It is not replicated.
-	refused int64
-	asked   demand
+	keys  int64
+	asked demand
 }
 
 // Table has the quotas of a data file.
@@ -66,6 +64,8 @@ type Table struct {
 	compacted int64
 	// due is the number of quotas whose count is due.
 	due int
+	// refused counts the refused writes since the table was opened. It is not replicated.
+	refused int64
 }
 
 // Open reads the table from b, which has the rows of kv. The caller must call Flush before each commit.
@@ -195,19 +195,20 @@ func (t *Table) Get(prefix []byte) *coorddpb.Quota {
 	return nil
 }
 
-// Usage is a quota with the number of writes that it has refused since the table was opened.
-type Usage struct {
-	*coorddpb.Quota
-	Refused int64
+// Refused returns the number of writes that quotas have refused since the table was opened.
+func (t *Table) Refused() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.refused
 }
 
 // List returns all quotas in the order of their prefixes, which the caller must not change.
-func (t *Table) List() []Usage {
+func (t *Table) List() []*coorddpb.Quota {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	list := make([]Usage, len(t.quotas))
+	list := make([]*coorddpb.Quota, len(t.quotas))
 	for i, q := range t.quotas {
-		list[i] = Usage{t.describe(q), q.refused}
+		list[i] = t.describe(q)
 	}
 	return list
 }

@@ -63,7 +63,7 @@ func (t *Table) admit(q *quota) error {
 		return nil
 	}
 	t.mu.Lock()
-	q.refused++
+	t.refused++
 	t.mu.Unlock()
 	return errs.PrefixQuota(fmt.Sprintf("%q has %s; %s, or let root raise the limit with coordd quota set",
 		q.prefix, state, fix))
