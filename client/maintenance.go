@@ -8,6 +8,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/pkg/backoff"
 )
@@ -81,6 +82,7 @@ func (c *Client) endpointNamed(ctx context.Context, name string) (*endpoint, fun
 		e, err := c.pool.connected(ctx)
 		return e, func() { c.pool.release(e) }, err
 	}
+	name = keytext.HidePasswords(name)
 	if e, ok := c.pool.named(name); ok {
 		return e, func() { c.pool.release(e) }, nil
 	}

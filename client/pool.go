@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -75,6 +76,7 @@ func (p *pool) set(names []string) error {
 	}
 	next, fresh := make([]*endpoint, 0, len(names)), []*endpoint(nil)
 	for _, name := range names {
+		name = keytext.HidePasswords(name) // logs and errors repeat the name, and nothing uses a login in it
 		if slices.ContainsFunc(next, func(e *endpoint) bool { return e.name == name }) {
 			continue
 		}
@@ -135,7 +137,7 @@ func (e *endpoint) closeIfUnusedLocked() {
 	}
 }
 
-// names returns the endpoints as they were passed to set.
+// names returns the endpoints as they were passed to set, without passwords.
 func (p *pool) names() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -112,7 +112,7 @@ func (c *Config) register(ctx context.Context, lg *zap.Logger) error {
 		return err
 	}
 	self := c.Name + "=" + strings.Join(urls, ","+c.Name+"=")
-	lg.Info("waiting for the other members at the discovery service", zap.Strings("endpoints", d.Endpoints))
+	lg.Info("waiting for the other members at the discovery service", zap.Strings("endpoints", service.Endpoints()))
 	r := &discovery.Registration{
 		Service: service,
 		Timeout: d.RequestTimeout,

@@ -18,7 +18,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // mirrorReport is the interval at which make-mirror prints the number of its changes, as in
@@ -110,7 +109,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 	f.dest.keepAlive = s.keepAlive
 	f.dest.keepAliveWait = s.keepAliveWait
 	f.dest.extra = s.extra
-	f.dest.endpoints = usertext.List(strings.Split(dest, ","))
+	f.dest.endpoints = cliargs.Addresses(strings.Split(dest, ","))
 	to, err := f.dest.connect()
 	if err != nil {
 		return err
