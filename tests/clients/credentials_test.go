@@ -80,7 +80,7 @@ func TestCredentialsAreRenewedAndRevoked(t *testing.T) {
 	o.want("! coordd status --credentials old", "probably revoked[^\n]*\n$")
 	o.want("coordd user delete shop && coordd credentials shop --prefix /shop/ --out new && ! coordd get k --credentials shop", "was deleted")
 	o.want("coordd snapshot restore s.db --data-dir a", "valid again.*shop")
-	o.want("coordd auth disable && coordd credentials shop --out shop", "authentication is off")
+	o.want("coordd auth disable && coordd credentials shop --out shop", "Rights: +everything, because authentication is off")
 	m := o.store.Members[0]
 	m.Stop()
 	m.Use(cluster.Program(t), "--force-new-cluster")
@@ -110,6 +110,26 @@ func TestCredentialsGrantNothingByAccident(t *testing.T) {
 	o.want("coordd credentials t --prefix /tenants/t/ --out t && coordd tenant add t --keys 9 --no-password", "Tenant t")
 	o.want("coordd credentials t --prefix /tenants/t/ --out t && ! coordd credentials t --prefix /more/ --out t", "is a tenant")
 	o.want("coordd credentials edge --proxy edge.example --out edge && ls edge && ! coordd get k --credentials edge", "server-key.pem.*--user")
+}
+
+func TestCredentialsDoNotIncludeNeighbors(t *testing.T) {
+	o := newOperator(t, 1)
+	o.want("! coordd credentials shop --prefix /shop --out shop && ! coordd user get shop && ! ls shop", "end it with a slash")
+	o.want("coordd role add shop && coordd role grant-permission shop readwrite /shop --prefix", "")
+	o.want("coordd credentials shop --role shop --out shop", "read and write all keys that begin with /shop\n")
+	o.want("coordd credentials shop --prefix /shop --out shop", "not revoked by this renewal")
+}
+
+func TestCredentialsWithoutAuthentication(t *testing.T) {
+	o := newOperator(t, 1)
+	o.want("coordd auth disable", "")
+	for _, flags := range []string{"--prefix /shop/ --read-only", "--proxy edge.example", ""} {
+		o.want("! coordd credentials shop --out shop "+flags+" && ! coordd user get shop && ! ls shop", "would permit everything.*--before-auth")
+	}
+	o.want("coordd credentials admin --role root --out admin", "Rights: +everything")
+	o.want("coordd credentials shop --prefix /shop/ --out shop --before-auth", "Rights: +everything.*: read and write below /shop/")
+	o.want("coordd credentials shop --revoke --out shop -w json", `"rights":"everything`)
+	o.want("coordd auth enable && coordd put /shop/k v --credentials shop && ! coordd get /k --credentials shop", "OK.*permission denied")
 }
 
 func TestCredentialsNameTheirRisks(t *testing.T) {

@@ -202,7 +202,7 @@ func movePlain(t *testing.T, ms machines) {
 	for _, each := range ms {
 		m.do(each.own(page.code("coordd member update")))
 	}
-	ms.issue("")
+	ms.issue(page.code("--before-auth"))
 	shop := ms.connectShop()
 	w.start(shop)
 	ms.restart(w, explicitMember("https")+withSecret+join)

@@ -46,8 +46,6 @@ func (a *account) checkFlags(cmd *cobra.Command) error {
 	for _, p := range a.prefixes {
 		if strings.Contains(p, ",") {
 			terminal.Warn(cmd, fmt.Sprintf("%q is one prefix. For several, repeat --prefix.", p))
-		} else if !strings.HasSuffix(p, "/") {
-			terminal.Warn(cmd, fmt.Sprintf("the prefix %q does not end with a slash, so it also includes %q.", p, p+"2/"))
 		}
 	}
 	return nil
@@ -125,7 +123,8 @@ func (a *account) plan(calls *calls, c *client.Client) error {
 	return nil
 }
 
-// planOwnRole finds the missing prefixes. It returns an error if the role has another purpose.
+// planOwnRole finds the missing prefixes. It returns an error if the role has another purpose, or if a missing prefix
+// includes its neighbors. A prefix that the role has already is accepted, so that renewals work.
 func (a *account) planOwnRole(calls *calls, u client.Users) error {
 	if len(a.prefixes) == 0 {
 		return nil
@@ -150,6 +149,10 @@ func (a *account) planOwnRole(calls *calls, u client.Users) error {
 		}
 	}
 	for _, prefix := range a.missing {
+		if !strings.HasSuffix(prefix, "/") {
+			return exit.Advise(exit.Errorf(exit.Arguments, "the prefix %q would also include %q", prefix, prefix+"2/"),
+				"nothing was changed: end it with a slash, or grant it with `role grant-permission` and use --role")
+		}
 		a.result[a.name] = append(a.result[a.name], a.permission(prefix))
 	}
 	if role == nil || owned && len(a.missing) == 0 {
@@ -209,7 +212,11 @@ func (a *account) rights() string {
 		}
 		for _, p := range a.result[name] {
 			verb := strings.Replace(strings.ToLower(p.PermType.String()), "readwrite", "read and write", 1)
-			parts = append(parts, verb+" below "+keytext.Key(p.Key))
+			where := " below "
+			if !bytes.HasSuffix(p.Key, []byte("/")) {
+				where = " all keys that begin with "
+			}
+			parts = append(parts, verb+where+keytext.Key(p.Key))
 		}
 	}
 	return strings.Join(parts, "; ")

@@ -38,7 +38,9 @@ type issuing struct {
 	order         credfiles.Order
 	out, validFor string
 	revoke, list  bool
+	beforeAuth    bool
 
+	open    bool // authentication is off, so roles limit nobody
 	renews  bool // the user had credentials before this run
 	revoked bool // this run has revoked them
 }
@@ -48,7 +50,8 @@ func newCredentials(s *settings) *cobra.Command {
 		Use:   "credentials <name>",
 		Short: "Issue, renew, list or revoke the certificates of programs",
 		Long: `Writes ca.pem, cert.pem and key.pem for a user of a cluster with a secret. It creates the user, and a role of the same
-name for --prefix, if they are missing. It never takes rights away.
+name for --prefix, if they are missing. It never takes rights away. Each new prefix must end with a slash.
+While authentication is off, all credentials permit everything, so a user's first ones need --before-auth.
 
 Repeat the command to renew the files. They keep their key unless the secret was rotated, and earlier copies stay valid
 until they expire. The expiry also closes their open connections.
@@ -78,6 +81,7 @@ If members present their own certificates to clients, set --cacert. Its CAs are 
 	f.StringVar(&i.validFor, "valid-for", "365d", "time until the certificate expires, such as 12h or 90d")
 	f.StringSliceVar(&i.order.Hosts, "proxy", nil, "host names and addresses of a gRPC proxy, which gets server.pem and server-key.pem, and no rights")
 	f.BoolVar(&i.revoke, "revoke", false, "revoke all certificates of the user")
+	f.BoolVar(&i.beforeAuth, "before-auth", false, "issue credentials although authentication is off; until it is on, they permit everything")
 	connect := s.online(c)[0].PersistentPreRunE
 	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		s.issues = !i.onlyRevokes() && !i.list
@@ -90,7 +94,7 @@ If members present their own certificates to clients, set --cacert. Its CAs are 
 			return err
 		}
 		if i.list {
-			return s.run(cmd, i.listSeen)
+			return exit.OrInterrupted(cmd.Context(), i.listSeen(cmd.Context(), s.Printer(cmd)))
 		}
 		if i.onlyRevokes() {
 			return s.run(cmd, i.revokeAll)
@@ -114,7 +118,7 @@ func (i *issuing) onlyRevokes() bool { return i.revoke && !i.cmd.Flags().Changed
 func (i *issuing) checkFlags() error {
 	changed := func(names ...string) bool { return slices.ContainsFunc(names, i.cmd.Flags().Changed) }
 	switch name := i.account.name; {
-	case i.list && (name != "" || changed("out", "prefix", "read-only", "role", "valid-for", "proxy", "revoke")):
+	case i.list && (name != "" || changed("out", "prefix", "read-only", "role", "valid-for", "proxy", "revoke", "before-auth")):
 		return exit.Errorf(exit.Arguments, "--list takes no name, and no flag for issuing or revoking")
 	case i.list:
 		return nil
@@ -122,7 +126,7 @@ func (i *issuing) checkFlags() error {
 		return exit.Errorf(exit.Arguments, "to print the credentials that members have seen, write --list; for a user of this name, name a folder with --out")
 	case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return exit.Errorf(exit.Arguments, "%q cannot be the name in a certificate: use a word, such as shop", name)
-	case i.onlyRevokes() && changed("prefix", "read-only", "role", "valid-for", "proxy"):
+	case i.onlyRevokes() && changed("prefix", "read-only", "role", "valid-for", "proxy", "before-auth"):
 		return exit.Errorf(exit.Arguments, "--revoke takes only the name, unless you add --out to issue new credentials")
 	case i.onlyRevokes():
 		return nil
@@ -199,9 +203,10 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *output.Printer
 	}
 	var next credfiles.Folder
 	for _, step := range []func(*calls) error{
-		func(calls *calls) error { return i.checkCluster(calls.next(), c) },
+		func(calls *calls) error { return i.checkCluster(calls.next()) },
 		func(calls *calls) error { return i.checkFolder(calls.next(), c, old) },
 		func(calls *calls) error { return i.account.plan(calls, c) },
+		func(calls *calls) error { return i.checkAuthentication(calls.next(), c) },
 		func(calls *calls) (err error) {
 			if i.revoke {
 				i.revoked, err = c.Users().RevokeCredentials(calls.next(), i.order.User)
@@ -233,10 +238,10 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *output.Printer
 	return i.report(p, next)
 }
 
-func (i *issuing) checkCluster(ctx context.Context, c *client.Client) error {
-	d, err := c.Describe(ctx, "")
+func (i *issuing) checkCluster(ctx context.Context) error {
+	d, err := i.s.describeMerged(ctx)
 	if err != nil {
-		return i.s.diagnosticError(err)
+		return err
 	} else if d.Restricted {
 		return errs.ErrPermissionDenied
 	}
@@ -244,10 +249,24 @@ func (i *issuing) checkCluster(ctx context.Context, c *client.Client) error {
 	for _, w := range warnings {
 		terminal.Warn(i.cmd, w)
 	}
-	if !d.AuthEnabled {
-		terminal.Warn(i.cmd, "authentication is off, so these credentials may do everything. When all programs have credentials, run `coordd auth enable`.")
-	}
 	return err
+}
+
+// checkAuthentication returns an error if a user would get its first credentials, and the cluster would not limit them.
+// A renewal opens nothing new, and refusing it would lock a program out.
+func (i *issuing) checkAuthentication(ctx context.Context, c *client.Client) error {
+	status, err := c.Users().Status(ctx)
+	if err != nil {
+		return err
+	}
+	i.open = !status.Enabled
+	_, isRoot := i.account.result[root]
+	if !i.open || i.beforeAuth || i.renews || isRoot {
+		return nil
+	}
+	return exit.Advise(errors.New("authentication is off, so the credentials would permit everything"),
+		"nothing was changed: enable authentication first; if programs without credentials still use the cluster, "+
+			"add --before-auth, and enable it afterwards (docs/secret.md#move-a-cluster-to-a-secret)")
 }
 
 // compareSecrets returns an error if a member would refuse the credentials of a set, or they the member.
@@ -334,8 +353,12 @@ func (i *issuing) report(p *output.Printer, written credfiles.Folder) error {
 		rights = "none"
 		terminal.Warn(i.cmd, "the user may use no key. Unless it is for a gateway, repeat the command with --prefix or --role.")
 	}
+	if i.open {
+		rights = "everything, because authentication is off; after `coordd auth enable`: " + rights
+	}
 	result := map[string]any{
 		"user":    o.User,
+		"rights":  rights,
 		"folder":  i.out,
 		"secret":  offline.NewestID(o.Set),
 		"expires": o.Expiry,

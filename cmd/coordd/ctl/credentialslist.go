@@ -9,7 +9,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
@@ -26,10 +25,10 @@ type seenCredentials struct {
 }
 
 // listSeen prints the credentials that members have seen or refused.
-func (i *issuing) listSeen(ctx context.Context, c *client.Client, p *output.Printer) error {
-	d, err := c.Describe(ctx, "")
+func (i *issuing) listSeen(ctx context.Context, p *output.Printer) error {
+	d, err := i.s.describeMerged(ctx)
 	if err != nil {
-		return i.s.diagnosticError(err)
+		return err
 	} else if d.Restricted {
 		return exit.Advise(errs.ErrPermissionDenied, "the list of credentials needs the role root")
 	}

@@ -76,3 +76,20 @@ func TestCredentialsListSaysThatItIsCut(t *testing.T) {
 		})
 	}
 }
+
+func TestCredentialsBlameOnlySilentMembers(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const list = "credentials --list --endpoints m1:2379,m2:2379,m3:2379"
+		l.found("m1", "m2", "m3")
+		l.sever("m1", "m2", true)
+		l.sever("m1", "m3", true)
+		l.settle()
+		if out := l.want(list, 0); strings.Contains(out, "did not answer") {
+			l.t.Errorf("each member answers at its endpoint, but the output is:\n%s", out)
+		}
+		l.stop("m3")
+		if out := l.want(list, 0, "member m3 did not answer"); strings.Count(out, "did not answer") != 1 {
+			l.t.Errorf("only m3 is silent, but the output is:\n%s", out)
+		}
+	})
+}

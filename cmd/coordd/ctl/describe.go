@@ -137,6 +137,21 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 	return answers, nil
 }
 
+// describeMerged returns a description with the reports that any endpoint has received. One endpoint is not enough,
+// because a member that is cut off lacks the reports of all others.
+func (s *settings) describeMerged(ctx context.Context) (*coorddpb.DescribeResponse, error) {
+	answers, err := s.describeAll(ctx, 0, func(d *coorddpb.DescribeResponse) time.Duration {
+		if slices.ContainsFunc(d.Members, func(m *coorddpb.MemberDescription) bool { return m.Report == nil }) {
+			return s.dialTimeout
+		}
+		return 0
+	})
+	if err != nil {
+		return nil, err
+	}
+	return doctor.Combine(answers), nil
+}
+
 // unanswered returns the error of a call that describeAll has canceled, after it has waited for some time. It keeps
 // the reason of a failed attempt.
 func unanswered(err error, waited time.Duration) error {
