@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
@@ -80,7 +81,7 @@ func (c Config) bootConfig(m *metrics) boot.Config {
 		Restore:           restore,
 		Replica:           c.Replica,
 		RestoreRequired:   c.Archive.RestoreRequired,
-		Mistakes:          c.Mistakes,
+		FoundingError:     errors.Join(c.Unprotected, errors.Join(c.Mistakes...)),
 		KeepDamagedMember: c.KeepDamagedMember,
 		Version:           c.Version,
 		Release:           c.release().Release(),

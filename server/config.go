@@ -133,6 +133,9 @@ type Config struct {
 	// Mistakes describe settings that evidently miss their purpose, each with its cure. They stop only a member that
 	// would found an empty cluster. Any other member serves, and reports them.
 	Mistakes []error
+	// Unprotected is set if a new cluster would lack a protection that was asked for. It stops only a member that would
+	// bootstrap an empty cluster.
+	Unprotected error
 
 	AuthToken    string        // kind of tokens, see access.Options
 	AuthTokenTTL time.Duration // idle time after which a simple token expires; 0 = 300 s

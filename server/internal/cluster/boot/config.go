@@ -36,7 +36,8 @@ type Config struct {
 	// Restore is the archive with whose newest state a new cluster begins, or nil.
 	Restore         *archive.Archive
 	RestoreRequired bool // a new cluster never begins empty
-	Mistakes        []error
+	// FoundingError, if not nil, stops a member that would bootstrap an empty cluster.
+	FoundingError error
 
 	KeepDamagedMember bool
 

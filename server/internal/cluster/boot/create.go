@@ -71,8 +71,8 @@ func (s *Storage) create(ctx context.Context, cfg Config, p Plan) (err error) {
 	if err != nil {
 		return err
 	}
-	if foundsEmpty := n.Start.Index != 0 && n.Fill == nil; foundsEmpty && len(cfg.Mistakes) > 0 {
-		return errors.Join(cfg.Mistakes...)
+	if foundsEmpty := n.Start.Index != 0 && n.Fill == nil; foundsEmpty && cfg.FoundingError != nil {
+		return cfg.FoundingError
 	}
 	s.Start = n.Start
 	s.Meta = wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}
