@@ -264,16 +264,6 @@ client-transport-security:
 	}
 }
 
-func TestRootPasswordVariable(t *testing.T) {
-	for _, name := range []string{"ETCD_ROOT_PASSWORD", "ETCD_ROOT_PASSWORD_FILE", "COORDD_ROOT_PASSWORD"} {
-		l, err := load(t, nil, []string{name + "=hidden"})
-		wantNoError(t, err, "load")
-		if got := fmt.Sprint(l.Notes); !strings.Contains(got, name+" does not turn authentication on") || strings.Contains(got, "hidden") {
-			t.Errorf("notes: %s", got)
-		}
-	}
-}
-
 func TestNotes(t *testing.T) {
 	l, err := load(t, []string{"--max-txn-ops=9", "--config", "file"}, []string{"ETCD_NO_SUCH=x", "ETCD_NAME=n", "ETCD_VERIFY=all", "COORDD_VERIFY=all", "ETCD_DISCOVERY_PASSWORD="})
 	if err != nil {

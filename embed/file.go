@@ -153,8 +153,15 @@ func checkKindOfFile(data []byte) error {
 	return nil
 }
 
+// passwordAsAlias matches a password that begins with an asterisk, and has no quotes.
+var passwordAsAlias = regexp.MustCompile(`(?m)^[^#\n]*password: +\*([\w-]+)`)
+
 // withSyntaxAdvice adds the likely cause to an error of the YAML parser.
 func withSyntaxAdvice(err error, data []byte) error {
+	// The parser would repeat such a password as an unknown anchor.
+	if m := passwordAsAlias.FindSubmatch(data); m != nil && !bytes.Contains(data, append([]byte("&"), m[1]...)) {
+		return passwordNotText("password")
+	}
 	for _, c := range []struct{ pattern, advice string }{
 		{"^```", "is a Markdown code fence: remove it"},
 		{`^ *//`, "is a comment with //: begin it with #"},
@@ -196,6 +203,9 @@ func (l *loader) checkNumbers(prefix string, source written, block map[string]an
 		s := byKey(l.all, key)
 		if !isNumber || s == nil || n.String() == typed {
 			continue
+		}
+		if isPassword(key) {
+			return passwordNotText(key)
 		}
 		if s.value.kind == kindText && !s.value.anyScalar && s.flag != "auto-compaction-retention" {
 			return fmt.Errorf("%s: YAML reads %s as the number %s: write the text that you mean in quotes", key, typed, n)
@@ -286,7 +296,9 @@ func (l *loader) walk(prefix string, block, unknown map[string]any) error {
 				l.warnOfEmptyRecipients(key)
 			}
 		default:
-			if err := s.value.setFile(data); err != nil {
+			if err := s.value.setFile(data); err != nil && isPassword(key) {
+				return passwordNotText(key)
+			} else if err != nil {
 				return fmt.Errorf("%s: %w", key, err)
 			}
 			if n, isNumber := data.(json.Number); isNumber && s.value.kind == kindDuration {

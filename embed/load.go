@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -64,6 +65,8 @@ type Loaded struct {
 	Config *Config
 	// Version is true if the flag --version is set. Config is then not complete.
 	Version bool
+	// Args are the arguments without passwords, for the log.
+	Args []string
 	// Notes contain the sources of the settings, and warnings.
 	Notes []Note
 }
@@ -80,15 +83,25 @@ type Loaded struct {
 // home directory that environ names, or else in that of this process.
 //
 // The error is flag.ErrHelp for the flag --help, and a *UsageError for flags that cannot be parsed.
-// All errors name the flag, the variable, or the key in the file.
+// All errors name the flag, the variable, or the key in the file. Neither errors nor notes contain a password.
 func Load(args, environ []string) (*Loaded, error) {
+	loaded, err := loadInputs(args, environ)
+	if err == nil || errors.Is(err, flag.ErrHelp) {
+		return loaded, err
+	}
+	return nil, shownError{err}
+}
+
+// loadInputs is Load with errors that may repeat the password in a URL.
+func loadInputs(args, environ []string) (*Loaded, error) {
 	if err := secret.CheckPath(strings.Join(args, " ")); err != nil { // the command logs its arguments
 		return nil, err
 	}
-	l := &loader{environ: environ}
-	l.reset()
+	l := newLoader(environ)
+	l.Args = shownArgs(args)
 	if err := l.parse(args); err != nil {
-		return nil, err
+		// The error repeats an argument, so it is made again without the passwords.
+		return nil, cmp.Or(newLoader(environ).parse(l.Args), err)
 	}
 	if l.Version {
 		return l.result(), nil
@@ -97,7 +110,8 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := l.environment(env); err != nil {
 		return nil, err
 	}
-	l.remarks.run(l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.joinedDefaults, l.finish)
+	l.remarks.run(l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.joinedDefaults,
+		l.checkIgnoredProtection, l.finish)
 	if err := l.remarks.err(); err != nil {
 		for _, repeated := range l.repeats { // a dropped value may be the cause, and no log will have the notes
 			err = fmt.Errorf("%w; %s", err, repeated)
@@ -105,7 +119,7 @@ func Load(args, environ []string) (*Loaded, error) {
 		return nil, err
 	}
 	l.watchEnvironment()
-	l.warnOfRootPassword()
+	l.watchRootPassword()
 	l.Config.unused = l.unused
 	return l.result(), nil
 }
@@ -133,8 +147,15 @@ type loader struct {
 	unused  []unusedInput
 	remarks remarks
 
-	repeats       []string    // warnings about repeated flags
-	ignoredSecret unusedInput // zero if there is none
+	repeats []string      // warnings about repeated flags
+	skipped []unusedInput // all inputs that have a value and no effect
+}
+
+// newLoader returns a loader with the default settings.
+func newLoader(environ []string) *loader {
+	l := &loader{environ: environ}
+	l.reset()
+	return l
 }
 
 // reset sets all settings to their defaults.
@@ -235,18 +256,6 @@ func (l *loader) environment(vars []variable) error {
 	return nil
 }
 
-// warnOfRootPassword adds a warning about the variables with which Bitnami's image of etcd turns
-// authentication on. They stop nothing, because a script around the member may use them.
-func (l *loader) warnOfRootPassword() {
-	for _, v := range variables(l.environ) {
-		if strings.HasSuffix(strings.TrimSuffix(v.name, "_FILE"), "_ROOT_PASSWORD") {
-			l.remarks.add(warn(v.name,
-				v.name+" does not turn authentication on: until it is on, every client can read and "+
-					"change all data; run coordd auth enable --add-root --user root (docs/rbac.md#enable-authentication)"))
-		}
-	}
-}
-
 // variable sets the flag of an environment variable. from contains the variables that have been
 // used, by flag.
 func (l *loader) variable(v variable, from map[string]variable) error {
@@ -276,14 +285,10 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 		return fmt.Errorf("invalid value %q for environment variable %s: %w", v.text, v.name, err)
 	}
 	from[s.flag] = v
-	text := v.text
-	if strings.Contains(s.flag, "password") || secret.CheckPath(text) != nil {
-		text = "(hidden)"
-	}
 	l.remarks.add(inform(v.name,
 		"recognized and used environment variable",
 		zap.String("variable-name", v.name),
-		zap.String("variable-value", text)))
+		zap.String("variable-value", shownValue(s.flag, v.text))))
 	return nil
 }
 

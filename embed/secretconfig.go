@@ -94,7 +94,8 @@ func (u unusedInput) namesSecret() bool {
 func (l *loader) secureDefaults() remarks {
 	c := l.Config
 	if !c.hasSecret() {
-		if u := l.ignoredSecret; u.name != "" {
+		if i := slices.IndexFunc(l.skipped, unusedInput.namesSecret); i >= 0 {
+			u := l.skipped[i]
 			return refuse(u.name,
 				"%s %s, so this member would be open to everybody: name the file of the secret in --secret-file, "+
 					"or in the key secret-file if there is a configuration file; to run without a secret, remove %[1]s",

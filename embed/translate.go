@@ -79,6 +79,7 @@ func (n *Node) serverConfig() server.Config {
 		BcryptCost:            int(c.BcryptCost),
 		CertUsers:             c.ClientTLS.ClientCertAuth,
 		FoundWithAuth:         c.hasSecret(),
+		Unprotected:           c.unprotected(),
 		PeerOnlyTLS:           c.onlyTLS(),
 		MemoryBytes:           c.MemoryBytes,
 		Backup:                backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},

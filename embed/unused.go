@@ -31,17 +31,15 @@ type unusedInput struct {
 	why  string // continues a sentence that begins with the name
 }
 
-// skip records an input that has no effect, if it asks for a secret or for something about backups. It reports whether
-// it has, and so whether a later check judges the input.
+// skip records an input that has no effect. It reports whether the input asks for a secret or for something about
+// backups, which later checks judge.
 func (l *loader) skip(name string, data any, why string) (recorded bool) {
 	u := unusedInput{name, fmt.Sprint(data), why}
 	if isOff(data) || u.text == "false" || u.text == "[]" {
 		return false
 	}
-	if u.namesSecret() {
-		l.ignoredSecret = u
-		recorded = true
-	}
+	l.skipped = append(l.skipped, u)
+	recorded = u.namesSecret()
 	if u.asksForEncryption() || slices.ContainsFunc(l.all, u.means) {
 		l.unused = append(l.unused, u)
 		recorded = true

@@ -302,6 +302,9 @@ func checkURL(raw string) error {
 	}
 	switch u.Scheme {
 	case "http", "https":
+		if u.User != nil {
+			return fmt.Errorf("URL must not contain a login, which protects nothing: write it as %s://%s", u.Scheme, u.Host)
+		}
 		if u.Path != "" && u.Path != "/" {
 			return fmt.Errorf("URL must not contain a path: %s: write it as http://host:port", raw)
 		}

@@ -69,7 +69,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	loaded.Config.ConsoleHandler = console.Handler
 	loaded.Config.Checks = checks.Metrics
 	loaded.Config.Archive.Driver = offsite.Driver()
-	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
+	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, loaded.Args...)))
 	lg.Info("the command coordd manual prints the pages that this log cites as docs/PAGE")
 	embed.Log(lg, loaded.Notes)
 	if dir := dataDir(loaded.Config); image.loses(dir) {
