@@ -175,8 +175,8 @@ func (c *certificateCollector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// warnOfExpiry logs a warning for each certificate that expires soon. Open connections outlive their certificates, so
-// operators may notice an expired one only at the next restart.
+// warnOfExpiry logs a warning for each certificate that expires soon. Connections between members outlive their
+// certificates, so operators may notice an expired one only at the next restart.
 func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
 	for _, c := range s.certificates(now) {
 		if c.NotAfter.Sub(now) >= certexpiry.Notice {

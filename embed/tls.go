@@ -116,6 +116,7 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 		t, err := c.tlsFiles("client", c.ClientTLS, append(clients, c.AdvertiseClientURLs...), lg)
 		t.OnReload = s.notify(t.OnReload)
 		t.Files = s.files
+		t.EndAtExpiry = true
 		t.Issuer = s.secret.clients
 		if t.TrustedCAFile != "" {
 			t.Issuer = callerObserver{s.callers, s.secret.clients}

@@ -301,6 +301,7 @@ func (o *grpcProxyFlags) resolverCredentials(context.Context) (user, password st
 // serverTLS returns the TLS for clients, or nil if they connect without it.
 func (o *grpcProxyFlags) serverTLS() (*transport.ServerTLS, error) {
 	t := o.clients
+	t.EndAtExpiry = true
 	if t.CertFile == "" {
 		if !o.autoTLS {
 			return nil, nil

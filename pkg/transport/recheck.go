@@ -3,6 +3,7 @@ package transport
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -19,18 +20,19 @@ const recheckInterval = 2 * time.Second
 type revocations struct {
 	lists  *cached[*revoked] // nil without a file
 	issuer Issuer            // may be nil
+	expiry bool              // see TLSOptions.EndAtExpiry
 
 	mu    sync.Mutex // guards the fields below
 	conns map[*checkedConn]struct{}
 	timer *time.Timer // nil while there are no connections
 }
 
-// revocations returns the content of CRLFile with the issuer, or nil if the options have neither.
+// revocations returns the content of CRLFile with the issuer, or nil if the options need no checks.
 func (t TLSOptions) revocations() (*revocations, error) {
-	if t.CRLFile == "" && t.Issuer == nil {
+	if t.CRLFile == "" && t.Issuer == nil && !t.EndAtExpiry {
 		return nil, nil
 	}
-	r := &revocations{conns: map[*checkedConn]struct{}{}, issuer: t.Issuer}
+	r := &revocations{conns: map[*checkedConn]struct{}{}, issuer: t.Issuer, expiry: t.EndAtExpiry}
 	if t.CRLFile == "" {
 		return r, nil
 	}
@@ -134,7 +136,8 @@ func (r *revocations) recheck() {
 	}
 }
 
-// recheck closes the connection if the issuer or the lists, which may be nil, refuse its certificate.
+// recheck closes the connection if the issuer or the lists, which may be nil, refuse its certificate, or if that
+// has expired.
 func (c *checkedConn) recheck(lists *revoked) {
 	var err error
 	if lists != nil && c.against.Swap(lists) != lists {
@@ -143,8 +146,25 @@ func (c *checkedConn) recheck(lists *revoked) {
 	if err == nil && c.in.issuer != nil {
 		err = c.in.issuer.Check(c.chains)
 	}
+	if err == nil && c.in.expiry {
+		err = checkExpiry(c.chains, time.Now())
+	}
 	if err != nil {
 		c.refuse(err)
 		_ = c.Close() // fails if it is closed already
 	}
+}
+
+// checkExpiry returns nil if one of the verified chains has no expired certificate.
+func checkExpiry(chains [][]*x509.Certificate, now time.Time) error {
+	var expired *x509.Certificate
+	for _, chain := range chains {
+		i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return now.After(c.NotAfter) })
+		if i < 0 {
+			return nil
+		}
+		expired = chain[i]
+	}
+	return fmt.Errorf("transport: the certificate of %s expired at %s: the client must reconnect with a renewed one",
+		expired.Subject, expired.NotAfter.UTC().Format(time.RFC3339))
 }

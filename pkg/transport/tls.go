@@ -28,6 +28,9 @@ type TLSOptions struct {
 	// CRLFile holds revocation lists, in PEM or DER. Their certificates are refused, and open
 	// connections with them are closed within some seconds. Lists do not expire.
 	CRLFile string
+	// EndAtExpiry makes a server close a connection within some seconds after the client's certificate, or one of
+	// its CAs, has expired.
+	EndAtExpiry bool
 	// AllowedCNs are the common names that client certificates may have. Empty means any.
 	AllowedCNs []string
 	// AllowedHostnames are host names. A client's certificate must be valid for one of them. Empty

@@ -81,7 +81,7 @@ func due(chain []*x509.Certificate, now time.Time) (all []*x509.Certificate) {
 }
 
 // overdue reports whether its owner should have renewed a certificate, because it is in the last quarter of its
-// lifetime. Short-lived certificates are never overdue: programs renew them, and connections routinely outlive them.
+// lifetime. Short-lived certificates are never overdue: programs renew them, and reconnect when they expire.
 func overdue(cert *x509.Certificate, now time.Time) bool {
 	lifetime := cert.NotAfter.Sub(cert.NotBefore)
 	return lifetime >= Notice && cert.NotAfter.Sub(now) < lifetime/4

@@ -144,7 +144,7 @@ func (e *exam) callerCertificates() {
 		severity = Urgent
 	}
 	e.add("certificate-expires", severity, paragraph(evidence...),
-		"After that time, the client cannot open new connections.",
+		"At that time, the client's connections end, and new ones fail.",
 		Step{Text: "Give the client a new certificate. If its CA expires, rotate the CA (docs/tls.md#rotate-the-ca)."},
 		Step{Text: "Restart the client. A member reports the old certificate until the client connects to it with a " +
 			"new one of the same subject, or for a day after the last connection."})
