@@ -172,7 +172,7 @@ func (l *loader) reset() {
 
 // result returns what the loader has collected.
 func (l *loader) result() *Loaded {
-	l.Notes = l.remarks.notes()
+	l.Notes = shownNotes(l.remarks.notes())
 	return &l.Loaded
 }
 

@@ -51,6 +51,17 @@ func shownArgs(args []string) []string {
 	return shown
 }
 
+// shownNotes hides the passwords of URLs in some notes, and returns them.
+func shownNotes(notes []Note) []Note {
+	for i, n := range notes {
+		notes[i].Text = keytext.HidePasswords(n.Text)
+		for j, f := range n.Fields {
+			n.Fields[j].String = keytext.HidePasswords(f.String)
+		}
+	}
+	return notes
+}
+
 // shownError is an error whose text may repeat a URL.
 type shownError struct{ error }
 
