@@ -88,6 +88,9 @@ func commandFirst(args []string) []string {
 
 // withSuggestion adds to an error about an unknown flag of c the flags that the user may have meant.
 func withSuggestion(c *cobra.Command, err error) error {
+	if joined := cliargs.JoinedFlag(err); joined != nil {
+		return joined
+	}
 	if question := cliargs.SuggestFlag(c.Flags(), err); question != "" {
 		return exit.Advise(err, question)
 	}

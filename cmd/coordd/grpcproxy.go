@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
@@ -157,6 +158,8 @@ func (o *grpcProxyFlags) validate() error {
 	switch {
 	case o.cfg.ResolverPrefix != "" && o.cfg.ResolverTTL <= 0:
 		return fmt.Errorf("--resolver-ttl is %d: with --resolver-prefix, it must be greater than 0", o.cfg.ResolverTTL)
+	case keytext.HidePasswords(o.cfg.AdvertiseURL) != o.cfg.AdvertiseURL:
+		return errors.New("--advertise-client-url has a password, which every client could read: remove the login")
 	case o.cfg.ResolverPrefix == "" && o.resolverUser != "":
 		return errors.New("--resolver-user is only for --resolver-prefix: clients use their own users")
 	case (o.resolverUser == "") != (o.resolverPassword == ""):

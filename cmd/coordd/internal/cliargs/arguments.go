@@ -31,6 +31,9 @@ func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
 	if !ok {
 		return err
 	}
+	if joined := JoinedFlag(err); joined != nil {
+		return joined
+	}
 	short := unknown.GetSpecifiedShortnames()
 	if name, _, _ := strings.Cut(short, "="); f.Lookup(name) != nil {
 		return exit.Advise(err, fmt.Sprintf("write the name of the flag with two dashes: --%s", short))
@@ -45,6 +48,21 @@ func AdviseFlag(f *pflag.FlagSet, command string, err error) error {
 		step = question + "\n  " + step
 	}
 	return exit.Advise(err, step)
+}
+
+// JoinedFlag returns the error for an argument that has a flag, a space and a value, as lists in YAML often do. Unlike
+// err, it omits the value, which may be a password. It returns nil if err has another cause.
+func JoinedFlag(err error) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok || unknown.GetSpecifiedShortnames() != "" {
+		return nil
+	}
+	name, _, joined := strings.Cut(unknown.GetSpecifiedName(), " ")
+	if !joined || name == "" {
+		return nil
+	}
+	return exit.Advise(fmt.Errorf("unknown flag: --%s and the text after it are one argument", name),
+		keytext.Sprintf("write --%s=VALUE, or two arguments; if it is no flag, write -- before it", name))
 }
 
 // dashesStep returns the advice for an argument that was taken for the short flags in short.
