@@ -7,9 +7,12 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/tables/leaserights"
 	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/internal/request/cost"
 	"github.com/coordd/coordd/server/internal/request/readindex"
 )
 
@@ -58,11 +61,48 @@ func (a *authorizer) MayRead(ctx context.Context, key, end []byte) error {
 
 // mayPropose returns nil if the caller has the permission for all of req. The permission is checked
 // again when req is applied. But a request that is refused before costs no entry, and nothing that it
-// names is read.
+// names is read. The rules for leases without keys are checked only here.
 func (a *authorizer) mayPropose(ctx context.Context, req *requestpb.InternalRaftRequest) error {
+	if err := a.awaitLeases(ctx, req); err != nil {
+		return err
+	}
 	return a.Allow(ctx, func(st *auth.State, c auth.Caller) error {
-		return apply.Check(st, c, a.data.Leases(), req)
+		v := leaserights.View{Users: st, Caller: c, Leases: a.data.Leases()}
+		if err := apply.Check(st, c, v.Leases, req); err != nil {
+			return err
+		}
+		return mayUseEmptyLeases(v, req)
 	})
+}
+
+// awaitLeases catches up if this member lacks a lease to which req attaches a key. The lease may be another user's.
+func (a *authorizer) awaitLeases(ctx context.Context, req *requestpb.InternalRaftRequest) error {
+	st := a.Users()
+	if !st.Enabled {
+		return nil
+	}
+	v := leaserights.View{Users: st, Caller: auth.FromContext(ctx), Leases: a.data.Leases()}
+	lacks := false
+	cost.EachPut(req, func(put *rpcpb.PutRequest) {
+		lacks = lacks || put.GetLease() != 0 && v.Lacks(put.GetLease())
+	})
+	if !lacks {
+		return nil
+	}
+	return a.wait(ctx)
+}
+
+// mayUseEmptyLeases returns an error if req takes a lease without keys from its owner.
+func mayUseEmptyLeases(v leaserights.View, req *requestpb.InternalRaftRequest) (err error) {
+	if req.LeaseRevoke != nil {
+		return v.MayRevoke(req.LeaseRevoke.GetID())
+	}
+	cost.EachPut(req, func(put *rpcpb.PutRequest) {
+		if err == nil && put.GetLease() != 0 {
+			err = v.MayAttach(put.GetLease(), put.GetKey())
+		}
+	})
+	return err
 }
 
 // read calls f, which reads data that check protects. check is called before, so that nothing is read

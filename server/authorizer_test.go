@@ -92,3 +92,51 @@ func TestLeaseNameAtAMemberThatLags(t *testing.T) {
 		}
 	})
 }
+
+// addWriter adds a user who may write some keys, and returns its context.
+func addWriter(t *testing.T, n *Node, name string, keys ...string) context.Context {
+	changeUsers(t, n, &requestpb.InternalRaftRequest{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: name, HashedPassword: "x"}})
+	changeUsers(t, n, &requestpb.InternalRaftRequest{AuthRoleAdd: &rpcpb.AuthRoleAddRequest{Name: name}})
+	for _, key := range keys {
+		perm := &authpb.Permission{PermType: authpb.Permission_WRITE, Key: []byte(key)}
+		changeUsers(t, n, &requestpb.InternalRaftRequest{AuthRoleGrantPermission: &rpcpb.AuthRoleGrantPermissionRequest{Name: name, Perm: perm}})
+	}
+	changeUsers(t, n, &requestpb.InternalRaftRequest{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: name, Role: name}})
+	return auth.NewContext(t.Context(), &auth.Caller{User: name, Revision: n.Users().Revision})
+}
+
+// The owner of a lease is checked only before the proposal, so a member must not pass a lease that it does not know yet.
+func TestEmptyLeaseAtAMemberThatLags(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		leader, late := c.leader(), c.nodes[c.follower()]
+		ann := enableAnn(t, late)
+		bob := addWriter(t, late, "bob", "b")
+		if _, err := late.Leases().ListOwners(ann); err != nil { // waits for the format level
+			t.Fatal(err)
+		}
+		for name, take := range map[string]func(id int64) error{
+			"revoke": func(id int64) error {
+				_, err := late.Leases().LeaseRevoke(bob, &rpcpb.LeaseRevokeRequest{ID: id})
+				return err
+			},
+			"put": func(id int64) error {
+				_, err := late.Put(bob, &rpcpb.PutRequest{Key: []byte("b"), Lease: id})
+				return err
+			},
+		} {
+			go func() {
+				_ = late.applier.Do(ann, func(*apply.Machine) error { time.Sleep(100 * time.Millisecond); return nil }) // fails after the end only
+			}()
+			synctest.Wait()
+			granted, err := leader.Leases().LeaseGrant(ann, &rpcpb.LeaseGrantRequest{TTL: 60})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := take(granted.ID); !errors.Is(err, errs.ErrPermissionDenied) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}

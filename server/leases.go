@@ -132,10 +132,10 @@ func (l *Leases) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*r
 }
 
 // LeaseRevoke is [lessor.Lessor.LeaseRevoke] for a caller that may write all keys of the lease. That is
-// checked again when the request is applied.
+// checked again when the request is applied. Only its owner and root may revoke a lease without keys.
 func (l *Leases) LeaseRevoke(ctx context.Context, r *rpcpb.LeaseRevokeRequest) (*rpcpb.LeaseRevokeResponse, error) {
 	// A revoke in the log delays the renewals of its lease, even if it is refused there.
-	if err := l.find(ctx, r.GetID()); err != nil {
+	if err := l.require(ctx, r.GetID()); err != nil {
 		return nil, err
 	}
 	if err := l.authorizer.mayPropose(ctx, &requestpb.InternalRaftRequest{LeaseRevoke: r}); err != nil {

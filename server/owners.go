@@ -93,7 +93,7 @@ func (l *Leases) viewOf(st *auth.State, c auth.Caller) leaserights.View {
 // member lacks: the leader may have it, and answers without knowing the caller.
 func (l *Leases) mayBeHidden(ctx context.Context, id int64) bool {
 	v := l.view(ctx)
-	return v.Users.Admin(v.Caller) != nil && !v.Has(id) && v.Users.IsolatesLeases()
+	return v.Lacks(id) && v.Users.IsolatesLeases()
 }
 
 // find returns errs.ErrLeaseNotFound if a lease is hidden from the caller. While any user has isolated
@@ -102,7 +102,15 @@ func (l *Leases) find(ctx context.Context, id int64) error {
 	if !l.mayBeHidden(ctx, id) {
 		return nil
 	}
-	if err := l.catchUp(ctx); err != nil || !l.mayBeHidden(ctx, id) {
+	return l.require(ctx, id)
+}
+
+// require returns errs.ErrLeaseNotFound if the caller is not root, and a lease is hidden or does not exist.
+func (l *Leases) require(ctx context.Context, id int64) error {
+	if !l.view(ctx).Lacks(id) {
+		return nil
+	}
+	if err := l.catchUp(ctx); err != nil || !l.view(ctx).Lacks(id) {
 		return err
 	}
 	return cmp.Or[error](l.authorizer.Users().Known(auth.FromContext(ctx)), errs.ErrLeaseNotFound)

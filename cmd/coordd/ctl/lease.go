@@ -98,6 +98,10 @@ func newLeaseRevoke(s *settings) *cobra.Command {
 			}
 			return s.call(cmd, func(ctx context.Context, c *client.Client) (output.View, error) {
 				r, err := c.Revoke(ctx, id)
+				if errors.Is(err, errs.ErrPermissionDenied) {
+					return output.View{}, exit.Advise(err, "the lease has a key that the user may not write, "+
+						"or it has no keys and belongs to another user: revoke it as its owner, or as root")
+				}
 				return output.Done(r, "lease %016x revoked", int64(id)), err
 			})
 		},

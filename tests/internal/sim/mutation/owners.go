@@ -16,7 +16,7 @@ func ownerMutations() []Mutation {
 			` && (generation == "" || generation == u.Generation)`,
 			""},
 		{"owner-permit-a-lease-that-the-member-lacks", "server/owners.go",
-			"!v.Has(id) &&",
+			"v.Lacks(id) &&",
 			"v.Users.HidesLeases(v.Caller, l.LeaseOwner(id)) &&"},
 		{"owner-refuse-without-catching-up", "server/owners.go",
 			"err := l.catchUp(ctx); err != nil || ",
