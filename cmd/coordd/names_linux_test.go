@@ -147,6 +147,7 @@ var nameUses = map[string][]nameUse{
 		hint:  `To change it: coordd user passwd (.*)`,
 		paste: `printf 'new\nnew\n' | coordd user passwd --interactive=false HINT && coordd get --user "$N:new" "/$N/"`,
 	}},
+	"tenant remove":    {{run: `coordd tenant add --keys 5 --no-password -- "$N"; coordd tenant remove --yes -- "$N"`}},
 	"user add":         {{run: `coordd user add --no-password -- "$N"`}},
 	"user delete":      {{run: `coordd user delete -- "$N"`}},
 	"user get":         {{run: `coordd user get -- "$N"`}},

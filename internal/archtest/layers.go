@@ -115,6 +115,8 @@ var layers = []layer{
 	{"internal/operator/history", 7, "the versions of keys, read through the client"},
 	{"internal/operator/servicelist", 7, "periodic jobs and groups with their problems, read through the client"},
 	{"internal/operator/revert", 7, "old states of keys, written through the client"},
+	{"internal/operator/tenant", 7, "the parts of tenants, added and removed through the client"},
+	{"internal/operator/password", 7, "changes of passwords, checked through the client"},
 	{"internal/operator/console", 7, "the console for browsers, over a connection to the API"},
 	{".", 7, "the README and the changelog, which only programs may link"},
 	{"docs", 7, "the pages of the manual, which only programs may link"},
@@ -316,6 +318,18 @@ var alsoAllowed = []edge{
 		to:    []string{"client", "internal/operator/history", "internal/operator/revert"},
 		exact: true,
 		why:   "the console lists and undoes changes as the commands do",
+	},
+	{
+		from:  []string{"internal/operator/tenant", "internal/operator/password"},
+		to:    []string{"client", "internal/operator/history"},
+		exact: true,
+		why:   "they change users through the client, and a new tenant must not get the history of its prefix",
+	},
+	{
+		from:  []string{"internal/operator/console"},
+		to:    []string{"internal/operator/tenant", "internal/operator/password"},
+		exact: true,
+		why:   "the console adds tenants and changes passwords as the commands do",
 	},
 }
 

@@ -65,6 +65,8 @@ var testedElsewhere = map[string]string{
 	"lease owners":     "TestTenantsHaveTheirOwnLeases in cmd/coordd/ctl",
 	"lease share":      "TestTenantsHaveTheirOwnLeases in cmd/coordd/ctl",
 	"tenant add":       "TestTenantsHaveTheirOwnLeases in cmd/coordd/ctl",
+	"tenant list":      "TestTenantList in cmd/coordd/ctl",
+	"tenant remove":    "TestTenantRemove... in cmd/coordd/ctl",
 	"quota delete":     "TestQuotaCommands in cmd/coordd/ctl",
 	"quota list":       "TestQuotaCommands in cmd/coordd/ctl",
 	"quota set":        "TestQuotaCommands in cmd/coordd/ctl",

@@ -85,5 +85,6 @@ func TestTenants(t *testing.T) {
 	a.do("coordd auth enable --add-root")
 	a.doSections(page, "Add a tenant", "See and change quotas", "Leases")
 	a.denied("coordd get /tenants/shopping --user shop:secret")
+	a.login += " --yes" // there is no terminal on which the command could ask
 	a.doSections(page, "Remove a tenant")
 }

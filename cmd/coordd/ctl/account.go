@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/tenant"
 )
 
 // account is the user of credentials with its rights. Like a tenant, it has a role of its own name.
@@ -108,7 +109,7 @@ func (a *account) plan(calls *calls, c *client.Client) error {
 	if err := a.planOwnRole(calls, u); err != nil {
 		return err
 	}
-	if len(a.missing) > 0 && findOwner(owners, a.name).GetMaxLeases() != 0 {
+	if len(a.missing) > 0 && tenant.FindOwner(owners, a.name).GetMaxLeases() != 0 {
 		return refuseAccount("user %q is a tenant, and its quota may not apply to %q", a.name, a.missing[0])
 	}
 	writes := func(p *authpb.Permission) bool { return p.PermType != client.PermitRead }

@@ -86,15 +86,6 @@ func readEach[R any](
 	})
 }
 
-// eachRole calls use for each role of the cluster. A role that is deleted meanwhile is nil.
-func eachRole(calls *calls, u client.Users, use func(string, *rpcpb.AuthRoleGetResponse) error) error {
-	all, err := u.Roles(calls.next())
-	if err != nil {
-		return err
-	}
-	return readEach(calls, "roles", all.Roles, tolerate(errs.ErrRoleNotFound, u.Role), use)
-}
-
 // eachUser calls use for each user of the cluster. A user that is deleted meanwhile is nil.
 func eachUser(calls *calls, u client.Users, use func(string, *rpcpb.AuthUserGetResponse) error) error {
 	all, err := u.List(calls.next())

@@ -31,6 +31,7 @@ func completions() map[string][]values {
 		"lease keep-alive":       {leaseIDs},
 		"lease isolate":          {userNames},
 		"lease share":            {userNames},
+		"tenant remove":          {userNames},
 		"user get":               {userNames},
 		"user delete":            {userNames},
 		"user passwd":            {userNames},

@@ -21,7 +21,7 @@
 // output goes to the writers of the command, never directly to the standard output of the process.
 //
 // No command waits for a round trip for each object. Where the API reads only one role, user, lease or range at a time,
-// package fanout keeps many calls in flight. In tenant add, user get and credentials, the default of --command-timeout
+// package fanout keeps many calls in flight. In tenant, user get and credentials, the default of --command-timeout
 // applies to each call (calls.go). TestRoundTrips has a limit for each command.
 //
 // # Input

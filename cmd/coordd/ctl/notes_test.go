@@ -19,28 +19,6 @@ func (l *lab) lacks(line, text string) {
 	}
 }
 
-func TestTenantAddWarnsOfOldValues(t *testing.T) {
-	inLab(t, func(l *lab) {
-		l.found("m1")
-		const add = "tenant add --keys 9 --no-password "
-		for _, name := range []string{"kept", "overwritten", "overwritten", "compacted", "deleted"} {
-			l.want("put /tenants/"+name+"/k former-value", 0)
-		}
-		l.want("del /tenants/compacted/k", 0)
-		l.want("del /tenants/deleted/k", 0)
-		l.lacks(add+"fresh", "history")
-		l.want(add+"kept", 0, "already has 1 key")
-		l.want(add+"overwritten", 0, "Warning: the tenant can read")
-		out := l.want(add+"deleted", 0, "Warning: the tenant can read")
-		l.lacks(add+"deleted", "history")
-
-		l.want("history /tenants/deleted/k", 0, "former-value")
-		l.want(regexp.MustCompile(`coordd compaction \d+`).FindString(out), 0)
-		l.lacks("history /tenants/deleted/k", "former-value")
-		l.lacks(add+"compacted", "history")
-	})
-}
-
 func TestMemberChangesPrintNewSettings(t *testing.T) {
 	testlong.Skip(t)
 	inLab(t, func(l *lab) {

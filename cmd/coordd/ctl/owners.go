@@ -14,11 +14,8 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/operator/tenant"
 )
-
-// defaultMaxLeases is the limit for a user who has none yet. With the longest names, these leases
-// take about 600 KiB of the data file.
-const defaultMaxLeases = 1000
 
 // leaseLimit is the value of --leases. It is 0 if the flag is not set.
 type leaseLimit int64
@@ -37,22 +34,7 @@ func (l *leaseLimit) Set(text string) error {
 
 func (l *leaseLimit) register(c *cobra.Command) {
 	c.Flags().Var(l, "leases", fmt.Sprintf("largest number of leases, without those of keys with a TTL (default: "+
-		"the user's current limit, or %d)", defaultMaxLeases))
-}
-
-// of returns the limit to set for a user.
-func (l *leaseLimit) of(user string, owners []*client.LeaseOwner) int64 {
-	return cmp.Or(int64(*l), findOwner(owners, user).GetMaxLeases(), defaultMaxLeases)
-}
-
-// findOwner returns the entry of a user, or nil.
-func findOwner(owners []*client.LeaseOwner, user string) *client.LeaseOwner {
-	for _, o := range owners {
-		if o.User == user {
-			return o
-		}
-	}
-	return nil
+		"the user's current limit, or %d)", tenant.DefaultMaxLeases))
 }
 
 // ownerText returns the end of a lease's line. It is empty without an owner.
@@ -116,7 +98,7 @@ func newLeaseIsolate(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			limit := leases.of(args[0], owners)
+			limit := tenant.LeaseLimit(int64(leases), owners, args[0])
 			r, err := c.Users().IsolateLeases(ctx, args[0], limit)
 			if err != nil {
 				return asRoot(err, "isolation")
@@ -125,22 +107,12 @@ func newLeaseIsolate(s *settings) *cobra.Command {
 				fmt.Fprintln(p.ErrOut, "Warning: with the role root, this user still sees all leases. But the limit now applies to all its programs, "+
 					"and other users can no longer use its leases. To undo that:", keytext.Command("coordd", "lease", "share", "--", args[0]))
 			}
-			noteIsolation(ctx, c, p, findOwner(owners, args[0]).GetLeases(), limit)
+			printNotes(p, tenant.IsolationNotes(ctx, c, tenant.FindOwner(owners, args[0]).GetLeases(), limit))
 			return p.Show(output.Done(r, "The leases of user %s are isolated, and limited to %d", args[0], limit))
 		}),
 	}
 	leases.register(c)
 	return c
-}
-
-// noteIsolation prints why a new isolation may not have the intended effect.
-func noteIsolation(ctx context.Context, c *client.Client, p *output.Printer, leases, limit int64) {
-	if status, err := c.Users().Status(ctx); err == nil && !status.Enabled {
-		fmt.Fprintln(p.ErrOut, "Note: authentication is disabled, so nothing is isolated yet. To enable it: coordd auth enable")
-	}
-	if leases >= limit {
-		fmt.Fprintln(p.ErrOut, "Note: the user is at its limit of leases already, so new ones are refused. To raise it, set --leases.")
-	}
 }
 
 func newLeaseShare(s *settings) *cobra.Command {

@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/operator/tenant"
 )
 
 func newQuota(s *settings) *cobra.Command {
@@ -74,9 +75,7 @@ func newQuotaSet(s *settings) *cobra.Command {
 					return asRoot(err, "quotas")
 				}
 				all, _ := c.Quotas(ctx) // only for the notes
-				for _, note := range quotaNotes(q, all) {
-					p.Note("Note: %s", note)
-				}
+				printNotes(p, quotaNotes(q, all))
 				return p.Show(quotaView([]*client.Quota{q}))
 			})
 		},
@@ -98,21 +97,13 @@ func quotaNotes(q *client.Quota, all []*client.Quota) (notes []string) {
 	if q.Keys == 0 {
 		notes = append(notes, "no key has this prefix yet. If some should, check its spelling. "+undo)
 	}
-	if note := limitNote(q); note != "" {
-		notes = append(notes, note)
-	}
-	return notes
+	return append(notes, tenant.LimitNotes(q)...)
 }
 
-// limitNote returns the sign that a limit is too low, or "".
-func limitNote(q *client.Quota) string {
-	switch {
-	case 0 < q.MaxBytes && q.MaxBytes <= 4096:
-		return fmt.Sprintf("the limit is only %d bytes. For more, add a unit, as in 256MiB.", q.MaxBytes)
-	case q.Fullness() >= 1:
-		return "the prefix is at its limit already, so puts that need more are refused."
+func printNotes(p *output.Printer, notes []string) {
+	for _, note := range notes {
+		p.Note("Note: %s", note)
 	}
-	return ""
 }
 
 // asRoot replaces the advice for a missing permission, which no role but root has.
@@ -177,7 +168,12 @@ type quotaJSON struct {
 	Counting bool   `json:"counting"`
 }
 
-func quotaView(quotas []*client.Quota) output.View {
+func newQuotaJSON(q *client.Quota) quotaJSON {
+	return quotaJSON{q.Prefix, q.Keys, q.MaxKeys, q.Bytes, q.MaxBytes, q.Counting}
+}
+
+// quotaRow returns the prefix, the keys, the bytes and the fullness of a quota as text.
+func quotaRow(q *client.Quota) []string {
 	size := func(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	of := func(used, limit int64, text func(int64) string) string {
@@ -186,14 +182,18 @@ func quotaView(quotas []*client.Quota) output.View {
 		}
 		return text(used) + " of " + text(limit)
 	}
+	used := fmt.Sprintf("%d %%", int64(100*q.Fullness()))
+	if q.Counting {
+		used += " (counting the bytes)"
+	}
+	return []string{keytext.Key(q.Prefix), of(q.Keys, q.MaxKeys, number), of(q.Bytes, q.MaxBytes, size), used}
+}
+
+func quotaView(quotas []*client.Quota) output.View {
 	rows, list := [][]string{{"PREFIX", "KEYS", "BYTES", "USED"}}, []quotaJSON{}
 	for _, q := range quotas {
-		used := fmt.Sprintf("%d %%", int64(100*q.Fullness()))
-		if q.Counting {
-			used += " (counting the bytes)"
-		}
-		rows = append(rows, []string{keytext.Key(q.Prefix), of(q.Keys, q.MaxKeys, number), of(q.Bytes, q.MaxBytes, size), used})
-		list = append(list, quotaJSON{q.Prefix, q.Keys, q.MaxKeys, q.Bytes, q.MaxBytes, q.Counting})
+		rows = append(rows, quotaRow(q))
+		list = append(list, newQuotaJSON(q))
 	}
 	return output.ColumnsView(rows, map[string][]quotaJSON{"quotas": list})
 }

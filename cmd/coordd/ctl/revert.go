@@ -344,9 +344,8 @@ func (r *reverting) confirm(plan *revert.Plan) error {
 	if r.yes {
 		return nil
 	}
-	fmt.Fprintf(r.cmd.ErrOrStderr(), "Change %s? [y/N] ", keyCount(plan.Changes())) // error ignored: the default is no
-	answer, err := terminal.ReadLine(r.cmd)
-	if answer = strings.ToLower(strings.TrimSpace(answer)); err == nil && answer != "y" && answer != "yes" {
+	confirmed, err := terminal.Confirm(r.cmd, "Change "+keyCount(plan.Changes())+"?")
+	if err == nil && !confirmed {
 		return fmt.Errorf("the %s was not confirmed, and nothing was written", r.cmd.Name())
 	}
 	return err

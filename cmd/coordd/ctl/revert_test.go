@@ -95,8 +95,8 @@ func TestUndoWithFewRights(t *testing.T) {
 	}
 }
 
-// revertWith runs the command revert with its own input, and a function that sees each write to the standard error.
-func (tl *tool) revertWith(ctx context.Context, in *os.File, onError func(text string), args ...string) error {
+// runWithInput runs a command with its own input, and a function that sees each write to the standard error.
+func (tl *tool) runWithInput(ctx context.Context, in *os.File, onError func(text string), args ...string) error {
 	root := &cobra.Command{Use: "coordd"}
 	root.SetIn(in)
 	root.SetOut(new(bytes.Buffer))
@@ -105,7 +105,7 @@ func (tl *tool) revertWith(ctx context.Context, in *os.File, onError func(text s
 		lookup:     func(string) (string, bool) { return "", false },
 		connection: connection{extra: []client.Option{client.WithDialer(tl.dial)}},
 	})...)
-	root.SetArgs(append([]string{"revert"}, args...))
+	root.SetArgs(args)
 	return root.ExecuteContext(ctx)
 }
 
@@ -126,7 +126,7 @@ func TestRevertContinues(t *testing.T) {
 	ctx, interrupt := context.WithCancel(testnode.Context(t))
 	defer interrupt()
 	var last string
-	err := tl.revertWith(ctx, os.Stdin, func(text string) { last = text; interrupt() }, "k/", "--prefix", "--rev", "3", "--yes")
+	err := tl.runWithInput(ctx, os.Stdin, func(text string) { last = text; interrupt() }, "revert", "k/", "--prefix", "--rev", "3", "--yes")
 	_, again, found := strings.Cut(last, "continue with: coordd ")
 	if !errors.Is(err, exit.ErrInterrupted) || !found {
 		t.Fatalf("got %v, %q", err, last)

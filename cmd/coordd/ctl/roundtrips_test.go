@@ -131,6 +131,8 @@ func TestRoundTrips(t *testing.T) {
 			{"quota list", 5, "t0999"},
 			{"quota delete /folders/", 5, "Removed"},
 			{"tenant add shop --no-password --bytes 1MiB", 40, "Tenant shop"},
+			{"tenant list", 25, "t0999"},
+			{"tenant remove shop --yes", 50, "Removed tenant shop"},
 			{"role add new", 5, "created"},
 			{"role grant-permission new read key", 5, "updated"},
 			{"role get new", 5, "key"},

@@ -85,6 +85,35 @@ func TestTenantTakesNoPrefixOfAnotherRole(t *testing.T) {
 	tl.expect("tenant add b:pw --keys 2", 0)
 }
 
+func TestTenantAddRefusesOldValues(t *testing.T) {
+	tl := newNamingTool(t)
+	const add = "tenant add --keys 9 --no-password "
+	for _, name := range []string{"kept", "overwritten", "overwritten", "deleted", "granted", "granted"} {
+		tl.succeed("put /tenants/" + name + "/k v")
+	}
+	tl.succeed("del /tenants/deleted/k")
+	before := tl.tenantParts()
+	tl.expect(add+"overwritten", exit.Failed, "could read deleted or overwritten values", "--inherit")
+	tl.expect(add+"deleted", exit.Failed, "coordd compaction")
+	if after := tl.tenantParts(); after != before {
+		t.Errorf("before:\n%s\nafter:\n%s", before, after)
+	}
+	tl.expect(add+"kept", 0, "already has 1 key")
+	tl.succeed(add+"overwritten --inherit", add+"overwritten")
+
+	// A user gets nothing new only if its role has the permission already.
+	tl.succeed("user add granted --no-password", "role add granted", "user grant-role granted granted")
+	tl.expect(add+"granted", exit.Failed, "--inherit")
+	tl.succeed("role grant-permission granted readwrite --prefix /tenants/granted/", add+"granted")
+}
+
+func TestTenantAddGrantsNothingToOtherUsers(t *testing.T) {
+	tl := newNamingTool(t)
+	tl.succeed("user add bob:pw", "role add shop", "user grant-role bob shop")
+	tl.expect("tenant add shop:pw --keys 9", exit.Failed, `user "bob" has it`)
+	tl.succeed("user revoke-role bob shop", "tenant add shop:pw --keys 9", "user grant-role bob shop", "tenant add shop:pw --keys 10")
+}
+
 func TestTenantAddChecksTheStore(t *testing.T) {
 	tl := newNamingTool(t)
 	tl.expect("quota set /tenants/a/inner/ --bytes 9TiB", 0)

@@ -67,6 +67,8 @@ lease owners
 lease isolate u
 lease share u
 tenant add u:pw --keys 1
+tenant list
+tenant remove u --yes
 alarm list
 alarm disarm
 move-leader 1

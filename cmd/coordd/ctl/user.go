@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errcode"
+	"github.com/coordd/coordd/internal/operator/password"
 )
 
 const root = "root" // the name of the user and of the role that may do everything
@@ -68,7 +69,7 @@ func (s *settings) addRoot(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	if _, err = u.Add(ctx, root, s.password); errors.Is(err, errs.ErrUserAlreadyExist) {
-		if loginOf(ctx, c, root) == byCertificate {
+		if password.Missing(ctx, c, root) {
 			return exit.Advise(errors.New("root was created without a password, and cannot get one"),
 				"nothing was changed: run `user delete root`, which also revokes its credentials, and repeat the command")
 		}

@@ -23,7 +23,6 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/layout"
@@ -80,9 +79,8 @@ func (o *machineFlags) confirm(cmd *cobra.Command, question string) error {
 	if o.yes {
 		return nil
 	}
-	cmd.PrintErrf("%s [y/N] ", keytext.Printable(question))
-	answer, err := terminal.ReadLine(cmd)
-	if answer = strings.ToLower(strings.TrimSpace(answer)); err == nil && answer != "y" && answer != "yes" {
+	confirmed, err := terminal.Confirm(cmd, question)
+	if err == nil && !confirmed {
 		return fmt.Errorf("the %s was not confirmed, and nothing was changed", cmd.Name())
 	}
 	return err

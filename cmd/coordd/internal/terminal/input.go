@@ -5,10 +5,12 @@ package terminal
 import (
 	"context"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // Input is the standard input of a command. A read fails when the command is interrupted, and what arrives
@@ -50,4 +52,12 @@ func Await[T any](ctx context.Context, f func() (T, error)) (T, error) {
 		var none T
 		return none, context.Cause(ctx)
 	}
+}
+
+// Confirm asks a question, and reports whether the answer is yes.
+func Confirm(cmd *cobra.Command, question string) (bool, error) {
+	cmd.PrintErrf("%s [y/N] ", keytext.Printable(question))
+	answer, err := ReadLine(cmd)
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes", err
 }
