@@ -128,13 +128,14 @@ func addUsers(b *tab) {
 	for key, access := range map[string]string{"apps/shop/": "READWRITE", "shared/": "READ"} {
 		b.clickInRow("shop", "Grant permission")
 		b.fill("[name=key]", key)
-		b.until(`find("select", "").value = %s`, access)
+		b.choose("scope", "prefix")
+		b.choose("access", access)
 		b.submit("Grant")
 		b.see("tr", "prefix "+key)
 	}
 	for user, role := range map[string]string{"alice": "shop", "root": "root"} {
 		b.clickInRow(user, "Grant role")
-		b.until(`find("select", %s) && (find("select", "").value = %s)`, role, role)
+		b.choose("role", role)
 		b.submit("Grant")
 		b.see("tr", user+role)
 	}
@@ -232,6 +233,10 @@ func consoleWithSecret(t *testing.T, browser context.Context) {
 	b.fill("[name=name]", "readers")
 	b.submit("Add")
 	b.see("tr", "readers")
+	fillTenant(b, "blog", "")
+	b.click("dialog footer button", "Add")
+	b.see("dialog p", "Tenant blog has the prefix /tenants/blog/")
+	b.submit("Close")
 	b.open("activity")
 	b.see("main", "m1")
 	b.lack("main", "No access")

@@ -40,6 +40,8 @@ func TestConsole(t *testing.T) {
 		consoleServices(s, newTab(t, browser, s.console))
 	})
 	t.Run("users", func(t *testing.T) { consoleUsers(t, browser) })
+	t.Run("grants", func(t *testing.T) { consoleGrants(t, browser) })
+	t.Run("tenants", func(t *testing.T) { consoleTenants(t, browser) })
 	t.Run("names", func(t *testing.T) { consoleNames(t, browser) })
 	t.Run("dead members", func(t *testing.T) { consoleDeadMembers(t, browser) })
 	t.Run("frozen members", func(t *testing.T) { consoleFrozenMembers(t, browser) })

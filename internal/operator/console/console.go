@@ -67,17 +67,16 @@ var forwarded = map[string]bool{
 	"v3/auth/role/list":    false,
 	"v3/auth/role/get":     false,
 
-	"v3/kv/txn":             true,
-	"v3/lease/revoke":       true,
-	"v3/auth/user/add":      true,
-	"v3/auth/user/delete":   true,
-	"v3/auth/user/changepw": true,
-	"v3/auth/user/grant":    true,
-	"v3/auth/user/revoke":   true,
-	"v3/auth/role/add":      true,
-	"v3/auth/role/delete":   true,
-	"v3/auth/role/grant":    true,
-	"v3/auth/role/revoke":   true,
+	"v3/kv/txn":           true,
+	"v3/lease/revoke":     true,
+	"v3/auth/user/add":    true,
+	"v3/auth/user/delete": true,
+	"v3/auth/user/grant":  true,
+	"v3/auth/user/revoke": true,
+	"v3/auth/role/add":    true,
+	"v3/auth/role/delete": true,
+	"v3/auth/role/grant":  true,
+	"v3/auth/role/revoke": true,
 }
 
 // certificateMethods contains the forwarded methods for which a certificate is enough.
@@ -101,6 +100,8 @@ var routes = map[string]func(*visit, context.Context, *query) (any, error){
 	"queues":   (*visit).queues,
 	"services": (*visit).services,
 	"forget":   (*visit).forget,
+	"password": (*visit).changePassword,
+	"tenant":   (*visit).addTenant,
 }
 
 // streams contains the routes that write lines of JSON. They return an error only before the first line.
@@ -131,6 +132,9 @@ type query struct {
 	Rights   uint64 `json:"rights,string"` // field Rights of the preview
 
 	IncludeLeased bool `json:"includeLeased"` // whether an undo also changes keys with a lease
+
+	Name   string     `json:"name"` // of a user or a tenant
+	Tenant tenantForm `json:"tenant"`
 }
 
 // page is a part of a list.

@@ -343,6 +343,11 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %s", route, text)
 		}
 	}
+	for _, route := range []string{"password", "tenant"} {
+		if _, text := s.call(route, struct{}{}); !strings.Contains(text, "read-only") {
+			t.Errorf("%s: %s", route, text)
+		}
+	}
 	for route, want := range map[string]int{"v3/kv/put": http.StatusNotFound, "v3/maintenance/snapshot": http.StatusNotFound, "list": http.StatusBadRequest} {
 		if code, text := s.call(route, "no object"); code != want {
 			t.Errorf("%s: %d %s", route, code, text)
@@ -398,7 +403,22 @@ func TestCertificateNeedsLogin(t *testing.T) {
 	if _, text := s.call("session", query{}); !strings.Contains(text, `"byCertificate":true`) {
 		t.Errorf("session: %s", text)
 	}
+	changes := map[string]query{
+		"password": {Name: "alice", Password: "new"},
+		"tenant":   {Name: "shop", Tenant: tenantForm{Keys: "1"}},
+	}
+	for route, q := range changes {
+		if code, text := s.call(route, q); !strings.Contains(text, "user name is empty") {
+			t.Errorf("%s: %d %s", route, code, text)
+		}
+	}
 	s.logIn("root")
+	testnode.AwaitLeaseLevel(t, s.node.Client())
+	for route, q := range changes {
+		if code, text := s.call(route, q); code != http.StatusOK {
+			t.Errorf("%s after a login: %d %s", route, code, text)
+		}
+	}
 	if code, text := s.call("v3/auth/role/add", map[string]string{"name": "new"}); code != http.StatusOK {
 		t.Errorf("after a login: %d %s", code, text)
 	}

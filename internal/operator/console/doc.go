@@ -41,6 +41,8 @@
 //	queues    their holders and waiters (locks.go)
 //	services  periodic jobs and groups, with their findings (services.go)
 //	forget    deletes the record of a job (services.go)
+//	password  changes the password of a user (users.go)
+//	tenant    adds a tenant, as "coordd tenant add" does (users.go)
 //
 // A route that may have to read much works for a short time, and returns a cursor with which the page
 // continues. A page also ends after about 1 MiB, and a client has a limited time to read it.

@@ -2,15 +2,16 @@
 
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
-import { label, nameLabel, prefixEnd, unescaped } from "./text.js";
+import { Choice, GrantPermission, NewTenant, accessNames, nameField, passwordFields, passwordOf } from "./grants.js";
+import { label, nameLabel, prefixEnd } from "./text.js";
 import { Dialog, Icon, NeedsLogin, Notice, Progress, Search, href, html, useLoad, useSettled } from "./ui.js";
 
 /** @import { Session } from "./api.js" */
+/** @import { Fields, Permission } from "./grants.js" */
 
 /**
- * @typedef {{permType?: "WRITE" | "READWRITE", key?: string, range_end?: string}} Permission
- * @typedef {Record<string, string>} Fields
  * @typedef {(title: string, action: string, content: unknown, route: string, body: (fields: Fields) => object) => () => void} Ask
+ * @typedef {(form: (props: any) => unknown, props?: object) => () => void} Show
  */
 
 /** The number of users, and of roles, that are shown at first. */
@@ -48,7 +49,9 @@ export function Users({ session }) {
   /** Returns a handler that opens a form. @type {Ask} */
   const open = (title, action, content, route, body) => () => setForm(html`
     <${Dialog} title=${title} action=${action} danger=${/^(Delete|Revoke)$/.test(action)} close=${() => setForm(null)}
-      submit=${async (/** @type {Fields} */ fields) => call("v3/auth/" + route, body(fields)).then(all.reload)}>${content}<//>`);
+      submit=${async (/** @type {Fields} */ fields) => call(route, body(fields)).then(all.reload)}>${content}<//>`);
+  /** Returns a handler that opens a form of grants.js. @type {Show} */
+  const show = (component, props) => () => setForm(html`<${component} ...${props} changed=${all.reload} close=${() => setForm(null)} />`);
   const ask = session?.root && !session.readOnly && !session.byCertificate ? open : null;
   return html`
     <header><h1>Users and roles</h1><${Search} label="Search names" value=${typed} onInput=${setTyped} /></header>
@@ -58,57 +61,47 @@ export function Users({ session }) {
     ${session?.root && !session.readOnly && session.byCertificate && html`<${NeedsLogin} what="change users and roles" />`}
     <${Progress} of=${all} />
     ${all.data && html`
-      <${UserTable} users=${all.data.users} allRoles=${all.data.allRoles} filtered=${all.data.filtered} ask=${ask} />
-      <${RoleTable} roles=${all.data.roles} filtered=${all.data.filtered} ask=${ask} />
+      <${UserTable} users=${all.data.users} allRoles=${all.data.allRoles} filtered=${all.data.filtered} ask=${ask} show=${show} />
+      <${RoleTable} roles=${all.data.roles} filtered=${all.data.filtered} ask=${ask} show=${show} />
       ${all.data.more && html`<div class="more"><button onClick=${() => setLimit(limit + step)}>Show more</button></div>`}`}
     ${form}`;
-}
-
-const nameField = () => html`<label>Name <input name="name" required autofocus autocomplete="off" spellcheck=${false} /></label>`;
-
-/** @param {boolean} required */
-const passwordFields = (required) => html`
-  <label>Password <input name="password" type="password" autocomplete="new-password" required=${required} /></label>
-  <label>Password again <input name="again" type="password" autocomplete="new-password" required=${required} /></label>`;
-
-/** @param {Fields} fields */
-function passwordOf(fields) {
-  if (fields.password !== fields.again) throw new Error("The passwords differ.");
-  return fields.password;
 }
 
 /** @param {{label: string, onClick: () => void}} props */
 const Remove = ({ label, onClick }) => html`<button class="remove" aria-label=${label} title=${label} onClick=${onClick}><${Icon} name="close" /></button>`;
 
-/** @param {{users: {name: string, roles: string[]}[], allRoles: string[], filtered: boolean, ask: Ask | null}} props */
-function UserTable({ users, allRoles, filtered, ask }) {
-  const add = ask?.("New user", "Add", html`${nameField()}${passwordFields(false)}<p class="muted">Without a password, the user needs a client certificate.</p>`,
-    "user/add", (f) => ({ name: f.name, password: passwordOf(f), options: { no_password: f.password === "" } }));
+/** @param {{users: {name: string, roles: string[]}[], allRoles: string[], filtered: boolean, ask: Ask | null, show: Show}} props */
+function UserTable({ users, allRoles, filtered, ask, show }) {
+  const add = ask?.("New user", "Add", html`${nameField()}${passwordFields(false)}`,
+    "v3/auth/user/add", (f) => ({ name: f.name, password: passwordOf(f), options: { no_password: f.password === "" } }));
   return html`
     <section class="card" aria-label="Users">
-      <header><h2>Users</h2>${add && html`<button onClick=${add}><${Icon} name="plus" />New user</button>`}</header>
+      <header><h2>Users</h2>${add && html`
+        <button onClick=${show(NewTenant)}><${Icon} name="plus" />New tenant</button>
+        <button onClick=${add}><${Icon} name="plus" />New user</button>`}
+      </header>
       ${users.length === 0 ? html`<p class="hint">${filtered ? "No user matches the search." : "No users."}</p>` : html`
         <table>
           <thead><tr><th>Name</th><th>Roles</th><th></th></tr></thead>
           <tbody>${users.map(({ name, roles }) => {
             const shown = nameLabel(name), others = allRoles.filter((role) => !roles.includes(role));
-            const choice = html`<label>Role <select name="role">${others.map((role) => html`<option value=${role}>${nameLabel(role)}</option>`)}</select></label>`;
+            const choice = html`<${Choice} label="Role" name="role" options=${others.map((role) => [role, nameLabel(role)])} />`;
             return html`
               <tr key=${name}>
                 <td class="name">${shown}</td>
                 <td>${roles.length === 0 && html`<span class="muted">none</span>`}${roles.map((role) => html`
                   <span class="badge chip ${role === "root" ? "warn" : "info"}"><span class="name">${nameLabel(role)}</span>${ask && html`
                     <${Remove} label=${`Revoke ${nameLabel(role)} from ${shown}`} onClick=${ask("Revoke a role", "Revoke",
-                      html`<p>The user <b>${shown}</b> loses the role <b>${nameLabel(role)}</b>.</p>`, "user/revoke", () => ({ name, role }))} />`}
+                      html`<p>The user <b>${shown}</b> loses the role <b>${nameLabel(role)}</b>.</p>`, "v3/auth/user/revoke", () => ({ name, role }))} />`}
                   </span>`)}
                 </td>
                 <td class="actions">${ask && html`
                   ${others.length > 0 && html`
-                    <button class="link" onClick=${ask(`Grant a role to ${shown}`, "Grant", choice, "user/grant", (f) => ({ user: name, role: f.role }))}>Grant role</button>`}
-                  <button class="link" onClick=${ask(`New password for ${shown}`, "Change", passwordFields(true), "user/changepw",
+                    <button class="link" onClick=${ask(`Grant a role to ${shown}`, "Grant", choice, "v3/auth/user/grant", (f) => ({ user: name, role: f.role }))}>Grant role</button>`}
+                  <button class="link" onClick=${ask(`New password for ${shown}`, "Change", passwordFields(true), "password",
                     (f) => ({ name, password: passwordOf(f) }))}>Change password</button>
                   <button class="link careful" onClick=${ask("Delete a user", "Delete",
-                    html`<p>All calls of the user <b>${shown}</b> fail from now on.</p>`, "user/delete", () => ({ name }))}>Delete</button>`}
+                    html`<p>All calls of the user <b>${shown}</b> fail from now on.</p>`, "v3/auth/user/delete", () => ({ name }))}>Delete</button>`}
                 </td>
               </tr>`;
           })}</tbody>
@@ -125,17 +118,9 @@ function PermittedKeys({ of }) {
   return html`<span>from <span class="name">${label(key)}</span> to before <span class="name">${label(end)}</span></span>`;
 }
 
-const accessNames = { READ: "Read", WRITE: "Write", READWRITE: "Read and write" };
-
-/** @param {{roles: {name: string, permissions: Permission[]}[], filtered: boolean, ask: Ask | null}} props */
-function RoleTable({ roles, filtered, ask }) {
-  const add = ask?.("New role", "Add", nameField(), "role/add", (f) => ({ name: f.name }));
-  const fields = () => html`
-    <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} /></label>
-    <label class="check"><input type="checkbox" name="prefix" defaultChecked /> All keys with this prefix</label>
-    <label>Access <select name="access">${Object.entries(accessNames).map(([value, text]) => html`<option value=${value}>${text}</option>`)}</select></label>`;
-  /** @param {Fields} f */
-  const permission = (f) => ({ permType: f.access, key: btoa(unescaped(f.key)), range_end: btoa(f.prefix ? prefixEnd(unescaped(f.key)) || "\0" : "") });
+/** @param {{roles: {name: string, permissions: Permission[]}[], filtered: boolean, ask: Ask | null, show: Show}} props */
+function RoleTable({ roles, filtered, ask, show }) {
+  const add = ask?.("New role", "Add", nameField(), "v3/auth/role/add", (f) => ({ name: f.name }));
   return html`
     <section class="card" aria-label="Roles">
       <header><h2>Roles</h2>${add && html`<button onClick=${add}><${Icon} name="plus" />New role</button>`}</header>
@@ -150,14 +135,13 @@ function RoleTable({ roles, filtered, ask }) {
                   <span class="badge access">${accessNames[p.permType ?? "READ"]}</span><${PermittedKeys} of=${p} />
                   ${ask && html`<${Remove} label=${`Revoke the permission for ${label(atob(p.key ?? ""))}`} onClick=${ask("Revoke a permission", "Revoke",
                     html`<p>The role <b>${nameLabel(name)}</b> loses its permission for <${PermittedKeys} of=${p} />.</p>`,
-                    "role/revoke", () => ({ role: name, key: p.key, range_end: p.range_end }))} />`}
+                    "v3/auth/role/revoke", () => ({ role: name, key: p.key, range_end: p.range_end }))} />`}
                 </div>`)}
               </td>
               <td class="actions">${ask && name !== "root" && html`
-                <button class="link" onClick=${ask(`Grant a permission to ${nameLabel(name)}`, "Grant", fields(), "role/grant",
-                  (f) => ({ name, perm: permission(f) }))}>Grant permission</button>
+                <button class="link" onClick=${show(GrantPermission, { role: name })}>Grant permission</button>
                 <button class="link careful" onClick=${ask("Delete a role", "Delete",
-                  html`<p>All users lose the role <b>${nameLabel(name)}</b>.</p>`, "role/delete", () => ({ role: name }))}>Delete</button>`}
+                  html`<p>All users lose the role <b>${nameLabel(name)}</b>.</p>`, "v3/auth/role/delete", () => ({ role: name }))}>Delete</button>`}
               </td>
             </tr>`)}
           </tbody>
