@@ -35,7 +35,8 @@ func (a *authorizer) Users() *auth.State { return a.data.Users() }
 
 // Allow returns nil if check does for the published users and the caller of ctx. This member may not
 // have applied the latest changes of users. So before Allow returns an error, it calls check again
-// after a linearizable wait. If that wait fails, as at a removed member, the call is refused instead of denied.
+// after a linearizable wait. If there is no leader, or that wait fails, as at a removed member, the call is refused
+// instead of denied, because clients take a denial as final.
 func (a *authorizer) Allow(ctx context.Context, check func(st *auth.State, c auth.Caller) error) error {
 	st := a.Users()
 	if !st.Enabled {
@@ -44,12 +45,13 @@ func (a *authorizer) Allow(ctx context.Context, check func(st *auth.State, c aut
 	c := auth.FromContext(ctx)
 	err := check(st, c)
 	switch {
-	case err == nil || a.leader() == 0:
-		return err
-	case a.wait(ctx) == nil:
+	case err == nil:
+		return nil
+	case a.leader() != 0 && a.wait(ctx) == nil:
 		return check(a.Users(), c)
-	case errors.Is(err, errs.ErrPermissionDenied):
-		return errs.Refusal("its leader does not confirm that it knows the latest permissions: use another member")
+	case errors.Is(err, errs.ErrPermissionDenied), errors.Is(err, errs.ErrUserNotFound):
+		return errs.Refusal("its permissions forbid the call, but no leader confirms that they are the latest: " +
+			"use another member")
 	}
 	return err
 }

@@ -78,3 +78,36 @@ func TestRemovedMemberDeniesNothing(t *testing.T) {
 		}
 	})
 }
+
+// A member without a leader may have missed a grant. It still serves what it knows to be permitted.
+func TestMemberWithoutLeaderDeniesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, lost, leader, cutOff := mutableCluster(t)
+		ann := enableAnn(t, cutOff)
+		read := func(key string) error {
+			_, err := cutOff.Range(ann, &rpcpb.RangeRequest{Key: []byte(key), Serializable: true}, func([]byte) error { return nil })
+			return err
+		}
+		lost.to.Store(cutOff.id)
+		changeUsers(t, leader, &requestpb.InternalRaftRequest{AuthRoleGrantPermission: &rpcpb.AuthRoleGrantPermissionRequest{
+			Name: "dev",
+			Perm: &authpb.Permission{Key: []byte("new")},
+		}})
+		time.Sleep(3 * leader.ElectionTimeout())
+		if cutOff.Leader() != 0 {
+			t.Fatal("the member still has a leader")
+		}
+		must.OK(t, read("k"))
+		if err := read("new"); !errs.IsRefusal(err) {
+			t.Errorf("a key that was granted meanwhile: got %v, want a refusal", err)
+		}
+
+		lost.to.Store(0)
+		time.Sleep(3 * leader.ElectionTimeout())
+		must.OK(t, read("new"))
+		if err := read("other"); !errors.Is(err, errs.ErrPermissionDenied) {
+			t.Errorf("a key without a permission: %v", err)
+		}
+	})
+}
