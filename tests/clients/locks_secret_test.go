@@ -56,7 +56,8 @@ func examplesUseCredentials(t *testing.T) {
 	cases := newLockCases(t)
 	cases.runPortable("folder", func(h *holder, awaitFaults func()) {
 		dir := filepath.Join(h.t.TempDir(), "credentials")
-		credentials(h.t, h.name, "--prefix", h.lock, "--out", dir)
+		h.lock = h.name + "/" + h.lock // the prefix also has the key of the result
+		credentials(h.t, h.name, "--prefix", h.name+"/", "--out", dir)
 		h.Client, h.command = root, cmp.Or(asUsersRunThem[h.name], h.command)
 		h.env = append(exampleEnv(frozen.ClientURL, strings.TrimPrefix(healthy.ClientURL, "https://")), "COORDD_CREDENTIALS="+dir)
 		h.start()
