@@ -17,7 +17,7 @@ from coordd import _log, _tasks
 
 
 class NameServer:
-    """Answers for the name member.test while it is up. Its first address refuses connections."""
+    """Answers for the name member.localhost while it is up. Its first address refuses connections."""
 
     def __init__(self):
         self.up = threading.Event()
@@ -26,7 +26,7 @@ class NameServer:
         self._real = socket.getaddrinfo
 
     def __call__(self, host, port, *args, **options):
-        if host != "member.test":
+        if host != "member.localhost":
             return self._real(host, port, *args, **options)
         self.questions += 1
         self.up.wait()
@@ -42,7 +42,7 @@ def names(monkeypatch):
 
 
 def named(url):
-    return url.replace(HOST, "member.test")
+    return url.replace(HOST, "member.localhost")
 
 
 def await_renewal(held):
@@ -70,7 +70,7 @@ def test_timeout_covers_a_look_up(connect, shared, names):
     names.up.clear()
     c = connect(named(shared.urls[0]), timeout=0.2)
     for _ in range(3):
-        with pytest.raises(coordd.Unavailable, match="cannot look up member.test"):
+        with pytest.raises(coordd.Unavailable, match="cannot look up member.localhost"):
             c.put("k", "v")
     assert eventually(lambda: names.questions) == 1
 
