@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// ProfilesPath is the path below which a member serves profiles.
-const ProfilesPath = "/debug/pprof/"
+// profilesPath is the path below which a member serves profiles.
+const profilesPath = "/debug/pprof/"
 
 // MemberPaths describes the optional paths of a member's client listeners.
 type MemberPaths struct {
@@ -31,7 +31,7 @@ func (m MemberPaths) CheckHandler(p string) error {
 		problem = ", which the member needs: use another path"
 	case m.API != nil && (m.API(p) || p == "/openapi.json"):
 		problem = ", where the API is: use another path, or disable the API over HTTP"
-	case m.Profiles && strings.HasPrefix(p, ProfilesPath):
+	case m.Profiles && strings.HasPrefix(p, profilesPath):
 		problem = ", where the profiles are: use another path, or disable the profiles"
 	default:
 		return nil
