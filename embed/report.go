@@ -2,6 +2,7 @@ package embed
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"slices"
@@ -67,13 +68,28 @@ func (l *certificateList) list(read func() *coorddpb.Setup) *coorddpb.Setup {
 
 // readTLS returns what the present TLS files mean for a report.
 func (n *Node) readTLS() *coorddpb.Setup {
-	s := new(coorddpb.Setup)
+	s := &coorddpb.Setup{ClientsPassAsMembers: n.clientsPassAsMembers()}
 	n.describeCertificates(s)
 	if err := n.tls.readAgain(); err != nil {
 		s.TlsError = err.Error()
 	}
 	n.tls.secret.describe(s)
 	return s
+}
+
+// clientsPassAsMembers reports whether the peer port trusts an authority of clients, and allows any
+// name. It does so too if an authority of members has signed that one.
+func (n *Node) clientsPassAsMembers() bool {
+	clients, peers := n.cfg.ClientTLS, n.cfg.PeerTLS
+	if n.tls.clients == nil || n.tls.peers == nil || clients.TrustedCAFile == "" || peers.TrustedCAFile == "" ||
+		len(peers.AllowedCNs)+len(peers.AllowedHostnames) > 0 {
+		return false
+	}
+	trusted := n.tls.readFile(peers.TrustedCAFile).certs
+	return slices.ContainsFunc(n.tls.readFile(clients.TrustedCAFile).certs, func(c *x509.Certificate) bool {
+		return slices.ContainsFunc(trusted,
+			func(p *x509.Certificate) bool { return c.Equal(p) || c.CheckSignatureFrom(p) == nil })
+	})
 }
 
 // describeCertificates adds the certificates on which connections depend to a report.

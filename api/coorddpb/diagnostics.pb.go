@@ -3394,6 +3394,9 @@ type Setup struct {
 	TlsError string `protobuf:"bytes,11,opt,name=tls_error,json=tlsError,proto3" json:"tls_error,omitempty"`
 	// secret_error repeats tls_error if that is about the secret file.
 	SecretError string `protobuf:"bytes,40,opt,name=secret_error,json=secretError,proto3" json:"secret_error,omitempty"`
+	// clients_pass_as_members is true if its peer port trusts an authority of its clients, and allows
+	// any name.
+	ClientsPassAsMembers bool `protobuf:"varint,12,opt,name=clients_pass_as_members,json=clientsPassAsMembers,proto3" json:"clients_pass_as_members,omitempty"`
 	// secrets contains the public ids of its secrets, oldest first.
 	Secrets []string `protobuf:"bytes,13,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	// credentials contains certificates of these secrets with which clients have connected, and which
@@ -3529,6 +3532,13 @@ func (x *Setup) GetSecretError() string {
 		return x.SecretError
 	}
 	return ""
+}
+
+func (x *Setup) GetClientsPassAsMembers() bool {
+	if x != nil {
+		return x.ClientsPassAsMembers
+	}
+	return false
 }
 
 func (x *Setup) GetSecrets() []string {
@@ -4548,7 +4558,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\aIGNORED\x10\x03\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\x81\x06\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xb2\x06\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -4563,14 +4573,15 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fcertificates\x18\n" +
 	" \x03(\v2\x1a.coordd.native.CertificateR\fcertificates\x12\x1b\n" +
 	"\ttls_error\x18\v \x01(\tR\btlsError\x12!\n" +
-	"\fsecret_error\x18( \x01(\tR\vsecretError\x12\x18\n" +
+	"\fsecret_error\x18( \x01(\tR\vsecretError\x125\n" +
+	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\x12\x18\n" +
 	"\asecrets\x18\r \x03(\tR\asecrets\x12@\n" +
 	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\x12O\n" +
 	"\x13refused_credentials\x18\x0f \x03(\v2\x1e.coordd.native.UsedCredentialsR\x12refusedCredentials\x12K\n" +
 	"\x13caller_certificates\x18\x14 \x03(\v2\x1a.coordd.native.CertificateR\x12callerCertificates\x12.\n" +
 	"\x06shared\x18\x1e \x03(\v2\x16.coordd.native.SettingR\x06shared\x12\x12\n" +
 	"\x04join\x18\x1f \x03(\tR\x04join\x12\x14\n" +
-	"\x05order\x18) \x01(\tR\x05orderJ\x04\b\f\x10\r\"K\n" +
+	"\x05order\x18) \x01(\tR\x05order\"K\n" +
 	"\aSetting\x12\x12\n" +
 	"\x04flag\x18\x01 \x01(\tR\x04flag\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +

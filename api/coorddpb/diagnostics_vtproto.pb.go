@@ -2845,6 +2845,16 @@ func (m *Setup) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0x6a
 		}
 	}
+	if m.ClientsPassAsMembers {
+		i--
+		if m.ClientsPassAsMembers {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x60
+	}
 	if len(m.TlsError) > 0 {
 		i -= len(m.TlsError)
 		copy(dAtA[i:], m.TlsError)
@@ -4670,6 +4680,9 @@ func (m *Setup) SizeVT() (n int) {
 	l = len(m.TlsError)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.ClientsPassAsMembers {
+		n += 2
 	}
 	if len(m.Secrets) > 0 {
 		for _, s := range m.Secrets {
@@ -12958,6 +12971,26 @@ func (m *Setup) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			}
 			m.TlsError = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ClientsPassAsMembers", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ClientsPassAsMembers = bool(v != 0)
 		case 13:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Secrets", wireType)
@@ -23062,6 +23095,26 @@ func (m *Setup) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 			}
 			m.TlsError = stringValue
 			iNdEx = postIndex
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ClientsPassAsMembers", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ClientsPassAsMembers = bool(v != 0)
 		case 13:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Secrets", wireType)

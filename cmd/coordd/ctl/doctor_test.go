@@ -431,6 +431,20 @@ func TestDoctorListeners(t *testing.T) {
 		c.ClientTLS = embed.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile}
 		c.PeerTLS = embed.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.File}
 	})
+	for _, x := range []struct {
+		clients string
+		allowed []string
+		want    bool
+	}{{ca.File, nil, true}, {ca.File, []string{"member"}, false}, {testcert.New(t).File, nil, false}} {
+		out := examine(func(c *embed.Config) {
+			c.ListenClientURLs, c.ListenPeerURLs = []string{"https://127.0.0.1:0"}, []string{"https://127.0.0.1:0"}
+			c.ClientTLS = embed.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: x.clients}
+			c.PeerTLS = embed.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.File, AllowedCNs: x.allowed}
+		})
+		if strings.Contains(out, `"clients-pass-as-members","severity":"urgent"`) != x.want {
+			t.Errorf("%+v: %s", x, out)
+		}
+	}
 	for _, check := range []string{"peer-port-open", "passwords-without-tls"} {
 		if !strings.Contains(plain, check) || strings.Contains(secure, check) {
 			t.Errorf("%s: without TLS: %s, with TLS: %s", check, plain, secure)

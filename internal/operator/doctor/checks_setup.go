@@ -123,6 +123,12 @@ var securityChecks = []Check{
 		Meaning:    "A member cannot use its current TLS files, and would not start again.",
 	},
 	{
+		Name:       "clients-pass-as-members",
+		Severities: of(Urgent, Advice),
+		Section:    "tls.md#start-members",
+		Meaning:    "The peer port accepts those certificates of clients that look like a server's. It is urgent with authentication.",
+	},
+	{
 		Name:       "peer-port-open",
 		Severities: of(Advice),
 		Section:    "secret.md#move-a-cluster-to-a-secret",

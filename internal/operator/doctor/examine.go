@@ -103,7 +103,7 @@ var checks = []func(*exam){
 	(*exam).addresses, (*exam).foundingFlags, (*exam).outdatedExpect,
 	(*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,
 	(*exam).certificates, (*exam).callerCertificates,
-	(*exam).handshakes, (*exam).listeners, (*exam).plainLinks,
+	(*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,
 	(*exam).secrets, (*exam).credentials, (*exam).clients, (*exam).clientsAhead, (*exam).starts, (*exam).pastMoves,
 }
 

@@ -124,6 +124,10 @@ func TestSteps(t *testing.T) {
 		}, []string{"member remove OLD_MEMBER", "--expect 4"}, "promote"},
 		"one of five is gone":  {4, "", "even-voters", func(d *described, _ *report) { expect(d, 5) }, []string{"add another member"}, "member remove"},
 		"one of three is gone": {2, "", "even-voters", func(*described, *report) {}, []string{"add another member"}, "member remove"},
+		"names of members": {3, "", "clients-pass-as-members", func(_ *described, m2 *report) {
+			m2.Setup.ClientsPassAsMembers = true
+			m2.Setup.Certificates = []*coorddpb.Certificate{{File: "/ca.pem", Authority: true}, {File: "/peer.pem", Subject: "CN=two"}}
+		}, []string{`m2 has "CN=two" in /peer.pem.`}, "ca.pem"},
 		"replica without entries": {4, "--secret-file s", "member-behind", func(d *described, _ *report) {
 			d.Members[0].Member.ClientURLs, d.Members[3].Member.IsLearner, d.Members[3].Member.IsReplica = []string{"m1"}, true, true
 			for _, s := range d.Members[3].Report.Samples {

@@ -51,3 +51,37 @@ func (e *exam) handshakes() {
 			"Members read them without a restart. Their logs name the refused certificate (docs/tls.md#find-out-what-is-wrong)."}, e.again())
 	}
 }
+
+// sharedAuthority reports peer ports that cannot tell some certificates of clients from those of members. Without
+// authentication, clients may do everything anyway.
+func (e *exam) sharedAuthority() {
+	open := e.those(func(m *member) bool { return m.Report.GetSetup().GetClientsPassAsMembers() })
+	if len(open) == 0 {
+		return
+	}
+	severity := Advice
+	if e.AuthEnabled {
+		severity = Urgent
+	}
+	restart := e.restart(open, "with all these names in --peer-cert-allowed-cn, separated by commas")
+	e.add("clients-pass-as-members", severity,
+		fmt.Sprintf("The peer port of %s trusts a CA of clients, and allows any name.", names(open)),
+		"A client whose certificate has the key usage serverAuth, or names a host, can act as a member there. "+
+			"It can then read and change all data, whatever its roles permit.",
+		Step{paragraph("For each member, take the common name (CN) in --peer-cert-file, or in --peer-client-cert-file if "+
+			"that is set.", e.subjects(), restart.Text), restart.Command},
+		Step{Text: "If a client has one of these names, give the members a CA of their own instead (SECURITY.md)."})
+}
+
+// subjects returns sentences about the certificates that the members have reported as their own, or "".
+func (c *cluster) subjects() string {
+	var all []string
+	for _, m := range c.members {
+		for _, cert := range m.Report.GetSetup().GetCertificates() {
+			if text := fmt.Sprintf("%s has %q in %s.", m.name, cert.Subject, cert.File); !cert.Authority && !slices.Contains(all, text) {
+				all = append(all, text)
+			}
+		}
+	}
+	return paragraph(all...)
+}
