@@ -6,7 +6,7 @@
 // # Paths below /debug/pprof/
 //
 //	(none)   the list of profiles
-//	cmdline  the arguments of the process, separated by zero bytes
+//	cmdline  the name of the program, without its arguments, which may contain a password
 //	profile  the use of the CPU during the next ?seconds, by default 30
 //	trace    the execution trace of the next ?seconds, by default 1
 //	symbol   the names of the functions at some addresses
@@ -49,7 +49,7 @@ func Register(mux *http.ServeMux) {
 		case "":
 			list(w)
 		case "cmdline":
-			fmt.Fprint(w, strings.Join(os.Args, "\x00"))
+			fmt.Fprint(w, os.Args[0])
 		case "profile":
 			record(w, r, name, 30*time.Second, pprof.StartCPUProfile, pprof.StopCPUProfile)
 		case "trace":
@@ -75,7 +75,7 @@ func list(w http.ResponseWriter) {
 	item("goroutine?debug=2", "goroutine?debug=2", "the whole stack of each goroutine")
 	item("profile", "profile", "the use of the CPU in the next 30 seconds, for go tool pprof")
 	item("trace", "trace", "the execution trace of the next second, for go tool trace")
-	item("cmdline", "cmdline", "the arguments of the process")
+	item("cmdline", "cmdline", "the name of the program")
 	item("symbol", "symbol", "the names of functions, for go tool pprof")
 	fmt.Fprint(w, "</ul>\n")
 }

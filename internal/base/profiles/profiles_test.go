@@ -39,7 +39,6 @@ func TestTexts(t *testing.T) {
 		want       string
 	}{
 		{"", "", 200, `href="./heap?debug=1"`},
-		{"cmdline", "", 200, strings.Join(os.Args, "\x00")},
 		{"goroutine?debug=1", "", 200, "goroutine profile: total"},
 		{"goroutine?debug=2", "", 200, "[running]:"},
 		{"heap?debug=1&gc=1", "", 200, "heap profile:"},
@@ -60,6 +59,12 @@ func TestTexts(t *testing.T) {
 		if !strings.HasPrefix(h.Get("Content-Type"), "text/") || (h.Get("X-Go-Pprof") == "") != (c.code == 200) {
 			t.Errorf("%s: the header is %v", c.path, h)
 		}
+	}
+}
+
+func TestCommandLineHasNoArguments(t *testing.T) {
+	if got := ask(t.Context(), "cmdline", "").Body.String(); got != os.Args[0] {
+		t.Errorf("got %q", got)
 	}
 }
 
