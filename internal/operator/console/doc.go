@@ -9,7 +9,8 @@
 // The page never shows old data as current ones. It polls the route session, which needs a quorum, and is
 // marked as out of date while that fails or is overdue. The overview and the activity need no quorum, and
 // are marked by their own polls. While the session is missing or out of date, each page also polls the route overview,
-// and says so if the member has no quorum. Every request of the page has a time limit, because a member may be frozen.
+// and shows a notice if the member has no quorum. Every request of the page has a time limit, because a member may be
+// frozen.
 //
 // The tab keeps the token until it is closed, and the password only in memory. An edit keeps the key's lease, and
 // a new key has none. If the key has changed meanwhile, or the lease has ended, the form shows that, and writes only
