@@ -89,6 +89,31 @@ var breaks = []intendedBreak{
 	{step: "The AWS SDK now reads the shared files"},
 	{step: "Commands that read a member's environment file"},
 	{step: "A response with the status 415"},
+	{step: "The packages no longer listen"},
+	{step: "The Helm chart refuses values"},
+	{step: "The compose file needs a choice"},
+	{step: "A member does not start if it would ignore"},
+	{step: "A new cluster without a secret"},
+	{step: "A URL with `user:password@`"},
+	{step: "If the certificate in `--peer-client-cert-file`"},
+	{step: "A client's connection ends"},
+	{step: "Web pages of other origins"},
+	{step: "A listener on loopback without TLS"},
+	{step: "A reverse proxy must pass on"},
+	{step: "`--log-level debug` no longer"},
+	{step: "The metrics `coordd_quota_*`"},
+	{step: "With authentication, and with neither a secret"},
+	{
+		step: "While authentication is off, a user's first",
+		edits: []edit{
+			{"tests/manual/secret_test.go", "}\n\tms.issue(\"\")\n\tshop :=", "}\n\tms.issue(\"--before-auth\")\n\tshop :="},
+		},
+	},
+	{step: "A new `credentials --prefix`"},
+	{step: "`tenant add` fails if the history"},
+	{step: "`tenant add` fails if another user"},
+	{step: "Only its owner and root"},
+	{step: "A WebSocket from another origin"},
 }
 
 func TestEachBreakHasAnUpgradeStep(t *testing.T) {
