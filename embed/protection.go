@@ -5,6 +5,7 @@ package embed
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,6 +22,9 @@ var protections = []string{
 
 	"tls-min-version", "cipher-suites", "host-whitelist", "console", "audit-log-path",
 }
+
+// scriptFile matches the names that scripts around etcd have for their own files, and that resemble client-crl-file.
+var scriptFile = regexp.MustCompile(`^client-?(ca|cer|crt|csr)-?file$`)
 
 // checkIgnoredProtection refuses an ignored flag or variable that asks for a protection which the member lacks.
 func (l *loader) checkIgnoredProtection() remarks {
@@ -41,8 +45,7 @@ func (l *loader) checkIgnoredProtection() remarks {
 // protectionIn returns the protective setting that an input names, perhaps with a typing error, or nil.
 func (l *loader) protectionIn(u unusedInput) *setting {
 	name := strings.ToLower(strings.ReplaceAll(u.bareName(), "_", "-"))
-	// Scripts have their own variables for CAs, of which ETCD_CLIENT_CA_FILE resembles --client-crl-file.
-	isOwnName := byFlag(l.all, name) != nil || strings.HasSuffix(name, "client-ca-file")
+	isOwnName := byFlag(l.all, name) != nil || scriptFile.MatchString(name)
 	for _, flag := range protections {
 		if name == flag || !isOwnName && spelling.Resembles(name, flag) {
 			return byFlag(l.all, flag)

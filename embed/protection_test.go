@@ -40,6 +40,7 @@ func TestIgnoredProtectionIsRefused(t *testing.T) {
 		{mtls, "--client-crl-file=crl", "", "crl-file"},
 		{mtls, "--tls-min-version=TLS1.3", "", "tls-min-version"},
 		{"", "", "ETCD_CLIENT_CERT_ATUH=true", "set --client-cert-auth"},
+		{"", "", "ETCD_CLIENT_CLR_FILE=crl", "set --client-crl-file"},
 		{"", "", "COORDD_TRUSTED_CAFILE=ca", "set --trusted-ca-file"},
 
 		{plain, "--client-cert-auth=false --cert-file= --host-whitelist=* --tls-min-version=TLS1.2", "", ""},
@@ -47,6 +48,8 @@ func TestIgnoredProtectionIsRefused(t *testing.T) {
 		{mtls, "--cert-file=other --client-cert-auth --auto-tls --client-cert-file=c", "", ""},
 		{"secret-file: s", "--auto-tls --listen-client-urls=https://127.0.0.1:1", "", ""},
 		{"", "", "ETCD_CA_FILE=ca ETCD_CLIENT_CA_FILE=ca ETCD_CLIENT_CERT_PATH=/c ETCD_CERT=c", ""},
+		{"", "", "ETCD_CLIENT_CRT_FILE=c ETCD_CLIENT_CSR_FILE=c ETCD_CLIENT_CAFILE=ca", ""},
+		{"", "", "ETCD_PORT=tcp://10.0.0.1:2379 ETCD_CONSOLE_PORT=tcp://10.0.0.1:80 ETCD_CLIENT_SERVICE_HOST=10.0.0.1", ""},
 	} {
 		_, err := loadWithFile(t, c.file, strings.Fields(c.args), strings.Fields(c.env))
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
