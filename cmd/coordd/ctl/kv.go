@@ -99,6 +99,11 @@ func newPut(s *settings) *cobra.Command {
 			}
 			return s.call(cmd, func(ctx context.Context, c *client.Client) (output.View, error) {
 				resp, err := c.Put(ctx, args[0], value, opts...)
+				if errors.Is(err, errs.ErrPermissionDenied) && cmd.Flags().Changed("lease") {
+					return output.View{}, exit.Advise(err, "the user may not write this key or another key of the lease, "+
+						"or the lease has no keys and its owner may not write this key: "+
+						"check the roles with `user get`, or grant the lease as this user")
+				}
 				return output.PutView(resp), err
 			})
 		},
