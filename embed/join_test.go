@@ -90,6 +90,32 @@ func TestInsecure(t *testing.T) {
 	}
 }
 
+func TestWarnsOfSettingsThatAdmitNobody(t *testing.T) {
+	const join = "--join 10.0.0.1:2380 "
+	for args, want := range map[string]string{
+		join:                    "listens only on localhost",
+		join + "--insecure":     "",
+		"--join localhost:2380": "",
+		join + "--initial-advertise-peer-urls http://10.0.0.1:2380": "",
+		"--cors https://a.test/":                                    "allows no page",
+		"--cors a.test":                                             "allows no page",
+		"--cors https://*.test":                                     "allows no page",
+		"--host-whitelist *.test":                                   "allows no name",
+		"--host-whitelist http://a.test":                            "allows no name",
+		"--cors *,http://a.test:1 --host-whitelist *,a":             "",
+	} {
+		l, err := load(t, strings.Fields(args), nil)
+		wantNoError(t, err, args)
+		var got string
+		for _, n := range l.Config.resolved().warnings().notes() {
+			got += n.Text
+		}
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", args, got, want)
+		}
+	}
+}
+
 // Mistakes in the settings are explained.
 func TestJoinSettings(t *testing.T) {
 	for want, args := range map[string][]string{

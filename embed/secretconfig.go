@@ -44,6 +44,24 @@ func hostPort(address string) (host, port string) {
 // that would open the member to the network without anybody's choice.
 func (c *Config) listensEverywhere() bool { return len(c.Join) > 0 && (c.hasSecret() || c.Insecure) }
 
+// stayingLocal explains why other machines in Config.Join cannot reach a member. It is empty if they may.
+func (c *Config) stayingLocal() string {
+	if !slices.Equal(c.ListenPeerURLs, []string{DefaultPeerURL}) || slices.ContainsFunc(c.AdvertisePeerURLs, isRemote) ||
+		!slices.ContainsFunc(c.Join, isRemote) {
+		return ""
+	}
+	return "this member listens only on localhost, where other machines cannot reach it: " +
+		"set --secret-file, or --listen-peer-urls, or --insecure"
+}
+
+// withListenAdvice adds the result of stayingLocal to the reason why a member waits.
+func (c *Config) withListenAdvice(reason string) string {
+	if advice := c.stayingLocal(); advice != "" {
+		return reason + "; " + advice
+	}
+	return reason
+}
+
 // joinedURL returns the listener for a port on all addresses. 0.0.0.0 includes IPv6.
 func (c *Config) joinedURL(port string) string {
 	if c.hasSecret() {

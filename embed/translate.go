@@ -83,7 +83,7 @@ func (n *Node) serverConfig() server.Config {
 		PeerOnlyTLS:           c.onlyTLS(),
 		MemoryBytes:           c.MemoryBytes,
 		Backup:                backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},
-		OnWait:                func(reason string) { n.front.waitFor(func() string { return reason }) },
+		OnWait:                func(reason string) { n.front.waitFor(func() string { return c.withListenAdvice(reason) }) },
 		OnLeader:              n.leaders.set,
 		Logger:                n.lg,
 		Registerer:            c.Registerer,

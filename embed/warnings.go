@@ -4,6 +4,7 @@ package embed
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +27,10 @@ func (c *Config) warnings() (all remarks) {
 		all.add(warn(s.name(), s.message()))
 	}
 	all.add(c.tlsWarnings())
+	all.add(c.webWarnings())
+	if advice := c.stayingLocal(); advice != "" {
+		all.add(warn("--join", advice))
+	}
 	if c.MaxRequestBytes > 10<<20 {
 		all.add(warn("--max-request-bytes", "--max-request-bytes is above the recommended limit",
 			zap.Uint("max-request-bytes", c.MaxRequestBytes),
@@ -60,6 +65,24 @@ func (c *Config) warnings() (all remarks) {
 	}
 	if c.UnsafeNoFsync && c.Logger != nil { // a program without a logger sets it for tests
 		all.add(warn("--unsafe-no-fsync", "--unsafe-no-fsync is set: a power failure loses acknowledged writes"))
+	}
+	return all
+}
+
+// webWarnings returns warnings about origins and host names that no request can match.
+func (c *Config) webWarnings() (all remarks) {
+	for _, origin := range c.CORS {
+		invalid := http.NewCrossOriginProtection().AddTrustedOrigin(origin) != nil || strings.Contains(origin, "*")
+		if invalid && origin != "*" {
+			all.add(warn("--cors", fmt.Sprintf("--cors %q allows no page: "+
+				"write each origin without a path or a pattern, as in https://app.example.com", origin)))
+		}
+	}
+	for _, host := range c.HostWhitelist {
+		if strings.ContainsAny(host, "*/") && host != "*" {
+			all.add(warn("--host-whitelist", fmt.Sprintf("--host-whitelist %q allows no name: "+
+				"write each name without a scheme or a pattern, as in store.example.com", host)))
+		}
 	}
 	return all
 }
