@@ -108,7 +108,7 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 	}
 	if errors.Is(err, membership.ErrNotAnnounced) {
 		err = fmt.Errorf("%w, which is required with authentication unless members have certificates; "+
-			"run `%s`, and leave this member running with its present settings", err, s.n.announceCommand(r))
+			"run `%s`, and leave this member running: it needs none of the settings that the command prints", err, s.n.announceCommand(r))
 	}
 	if errors.Is(err, membership.ErrTaken) {
 		return nil, status.Error(codes.AlreadyExists, err.Error())

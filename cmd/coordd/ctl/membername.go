@@ -77,7 +77,7 @@ func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error)
 	case notID != nil:
 		err := exit.Errorf(exit.Arguments, "bad member ID arg (%s), expecting ID in Hex or the name of a member, as `member list` prints them", arg)
 		if slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.Name == "" && m.ID != 0 }) {
-			return 0, exit.Advise(err, "a member has no name before its first start: use its id")
+			return 0, exit.Advise(err, "a member has no name before its first start: use its id or its peer URL")
 		}
 		return 0, err
 	}

@@ -48,7 +48,7 @@ func newTenantAdd(s *settings) *cobra.Command {
 		Use:   "add <name[:password]>",
 		Short: "Create a user with a role, a prefix, a quota and isolated leases",
 		Long: "Creates a user and a role of this name, which may use only one prefix. Sets the quota of that prefix, and\n" +
-			"isolates the user's leases. The password is read as for `user add`.\n" +
+			"isolates the user's leases. --keys, --bytes or both are required. The password is read as for `user add`.\n" +
 			"A prefix whose history has deleted or overwritten values is refused, because the tenant could read them.\n" +
 			"Repeat the command after an interruption. An existing user keeps its password.\n" +
 			"`quota set` and `lease isolate` change the limits.",

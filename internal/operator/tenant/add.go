@@ -40,6 +40,9 @@ type Added struct {
 
 // CheckPrefix returns an error if no tenant can have a prefix.
 func CheckPrefix(prefix string) error {
+	if prefix == "" {
+		return errors.New("the prefix is empty: name one that ends with a slash")
+	}
 	if !strings.HasSuffix(prefix, "/") {
 		return fmt.Errorf("the prefix %q would also include longer names: end it with a slash", prefix)
 	}

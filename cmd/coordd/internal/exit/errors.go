@@ -295,7 +295,7 @@ var hints = []struct {
 	{errs.ErrMemberNotLearner, say("the member has a vote already: see `member list`")},
 	{errs.ErrMemberLearnerNotReady, withDoctor("wait until the learner runs and has the data of the leader: see `doctor`")},
 	{errs.ErrTooManyLearners, say("promote or remove a learner first: see `member list`")},
-	{errs.ErrMemberNotEnoughStarted, withDoctor("the change could cost the quorum: start the missing members first; see `doctor`")},
+	{errs.ErrMemberNotEnoughStarted, withDoctor("the change could cost the quorum: start the missing members first, and let new ones finish joining; see `doctor`")},
 	{errs.ErrUnhealthy, withDoctor("the change could cost the quorum: wait until all members have been connected for some seconds; see `doctor`")},
 	{errs.ErrBadLeaderTransferee, say("name another voting member that runs; a read replica or a learner cannot lead: " +
 		"see `status`")},
