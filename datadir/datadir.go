@@ -176,6 +176,15 @@ func (d Dir) LockToRead() (io.Closer, error) {
 	return nil, errors.Join(err, lock.Close())
 }
 
+// CheckFree returns an error if the data directory or its data file is locked now. etcd locks the data file, but not
+// the directory. CheckFree changes nothing.
+func (d Dir) CheckFree() error {
+	if vfs.Locked(filepath.Join(d.Member(), layout.Lock)) || vfs.Locked(d.Data()) {
+		return inUse(d.Root)
+	}
+	return nil
+}
+
 // inUse is the error for the data directory at a path whose lock another process has.
 type inUse string
 

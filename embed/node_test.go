@@ -263,7 +263,6 @@ func TestFailedStarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	running := ready(t, start(t, NewTestConfig(t.TempDir())))
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -279,7 +278,6 @@ func TestFailedStarts(t *testing.T) {
 	}{
 		"taken client port": {func(c *Config) { c.ListenClientURLs = []string{"http://" + taken.Addr().String()} }, syscall.EADDRINUSE, []string{taken.Addr().String()}},
 		"taken peer port":   {func(c *Config) { c.ListenPeerURLs = []string{"http://" + taken.Addr().String()} }, syscall.EADDRINUSE, []string{taken.Addr().String()}},
-		"directory in use":  {func(c *Config) { c.Dir = running.cfg.Dir }, nil, []string{running.cfg.Dir, "in use", "--data-dir"}},
 		"no directory":      {func(c *Config) { c.Dir = file }, syscall.ENOTDIR, []string{file}},
 		"same registerer":   {func(c *Config) { c.Registerer = registry }, nil, []string{"its own registerer"}},
 		"invalid":           {func(c *Config) { c.Heartbeat = 0 }, nil, []string{"--heartbeat-interval"}},

@@ -52,6 +52,8 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 // ends during the start, Start returns an error. Later, ctx has no effect on the node. After an
 // error, nothing of the node is left, and Config.PeerListeners are closed.
 //
+// If another process or node still uses the data directory, Start logs a warning, and waits for up to a minute.
+//
 // With Config.Join, Start returns when the member knows its cluster. The first start may have to wait
 // for the other members. So a program that starts several of them must do that concurrently. The same holds
 // for the first start on data directories of etcd, which the members take over together. A member with damaged
@@ -137,6 +139,12 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 
 	// 4. Listen before the member exists. So a port that is in use fails at once, the member advertises the actual
 	// ports, and health checks get an answer during a long start.
+	if n.cfg.ClientTLS.generates() || n.cfg.PeerTLS.generates() {
+		// Generated certificates are written to the data directory.
+		if err := n.awaitDir(ctx); err != nil {
+			return nil, err
+		}
+	}
 	n.tls, err = newSecurity(n.cfg, n.lg)
 	if err != nil {
 		return nil, err
@@ -145,7 +153,10 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 		return nil, err
 	}
 
-	// 5. Find the cluster and open the member. Both may wait for other members.
+	// 5. Wait for the previous process, find the cluster and open the member. The last two may wait for other members.
+	if err := n.awaitDir(ctx); err != nil {
+		return nil, err
+	}
 	if err := n.discover(ctx, n.front); err != nil {
 		return nil, err
 	}

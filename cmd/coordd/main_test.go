@@ -257,15 +257,17 @@ func TestServe(t *testing.T) {
 	if code, got, errs := exec(t, nil, "get", "k", "--endpoints", url); code != 0 || got != "k\nv\n" {
 		t.Errorf("get: exit %d\n%s%s", code, got, errs)
 	}
-	// A second server on the same directory is told so.
+	// A second server on the same directory says that it waits, and can be stopped.
 	other, _ := serverFlags(t)
 	for i, a := range other {
 		if a == "--data-dir" {
 			other[i+1] = args[i+1]
 		}
 	}
-	if code, _, errs := exec(t, nil, append(other, "--log-level", "fatal")...); code != 1 || !strings.Contains(errs, "in use") || strings.Count(errs, "\n") != 1 {
-		t.Errorf("the second server: exit %d\n%s", code, errs)
+	secondOut, secondDone, stopSecond := background(t, other...)
+	secondOut.wait(t, "waiting for the data directory", 1, secondDone)
+	if code := stopSecond(); code != endedBySignal {
+		t.Errorf("the second server: exit %d\n%s", code, secondOut)
 	}
 	if code := stop(); code != endedBySignal {
 		t.Errorf("ended with %d", code)

@@ -13,7 +13,13 @@ import (
 
 // osLock is a held lock. Close releases it, and leaves the file. If it removed the file, a third
 // process could lock a new file of that name while a second one waits for the lock on the old file.
-type osLock struct{ *os.File }
+type osLock struct{ file *os.File }
+
+// Close unlocks the file first, because a child process shares the lock between its fork and its exec.
+func (l osLock) Close() error {
+	_ = unix.Flock(int(l.file.Fd()), unix.LOCK_UN) // fails only for a closed file
+	return l.file.Close()
+}
 
 // lockFile returns f with a lock, or closes it.
 func lockFile(f *os.File, shared bool) (io.Closer, error) {

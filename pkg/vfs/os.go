@@ -158,6 +158,20 @@ func LockToRead(name string) (io.Closer, error) {
 	return lockFile(f, true)
 }
 
+// Locked reports whether a file of the operating system is locked now, also if only for reading. It changes nothing.
+// It returns false for a file that it cannot open.
+func Locked(name string) bool {
+	f, err := osfile.OpenFile(name, os.O_RDWR, 0)
+	if err != nil {
+		return false
+	}
+	lock, err := lockFile(f, false)
+	if err == nil {
+		_ = lock.Close() // nothing was written
+	}
+	return errors.Is(err, ErrLocked)
+}
+
 func (f *osFile) Size() (int64, error) {
 	st, err := f.Stat()
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -63,7 +64,17 @@ func TestSecondProcess(t *testing.T) {
 	m.Restart(t)
 	must.Get(memberClient(t, m).Put(limited(t), "k", "v"))(t)
 	other := cluster.NewMember(t, "m")
-	checkStartFails(t, withFlag(other.Args(), "--data-dir", m.Dir), m.Dir, "in use by another process", "--data-dir")
+	other.Dir = m.Dir
+	must.OK(t, other.Start())
+	cluster.Eventually(t, startLimit, func() error {
+		if !strings.Contains(other.Log(), "waiting for the data directory") {
+			return errors.New("the second process does not say that it waits")
+		}
+		return nil
+	})
+	awaitHealth(t, other, "in use by another process")
+	other.Signal(syscall.SIGTERM)
+	must.Get(other.Wait(startLimit))(t)
 	if got := must.Get(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
 		t.Error("the first process lost a key")
 	}

@@ -75,7 +75,9 @@ func TestMistakesAreExplained(t *testing.T) {
 	m := withKey(t)
 	other := newMember(t, "m2")
 	refused(t, "no server listens", "get", "k", "--endpoints", other.client, "--dial-timeout", "10s")
-	refused(t, "is in use by another process", other.flags("--data-dir", m.dir)...)
+	second := start(t, other.flags("--data-dir", m.dir)...)
+	second.await("is in use by another process")
+	second.kill()
 	refused(t, "a process uses data directory", "doctor", "--data-dir", m.dir)
 }
 

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
@@ -45,7 +47,11 @@ func TestEmbeddedFailuresAreErrors(t *testing.T) {
 	t.Run("in use", func(t *testing.T) {
 		dir := t.TempDir()
 		n := must.Get(startNode(t, dir, ""))(t)
-		wantStartError(t, dir, dir)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := embed.Start(ctx, embed.NewTestConfig(dir)); err == nil || !strings.Contains(err.Error(), dir) {
+			t.Errorf("the second start: %v", err)
+		}
 		closeNode(t, n)
 		closeNode(t, must.Get(startNode(t, dir, ""))(t))
 	})
