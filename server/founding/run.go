@@ -325,7 +325,7 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 
 // log logs what this member waits for, when that changes, and then again from time to time.
 func (f *Formation) log() {
-	state, line := "it has no data and waits for a cluster", "this member has no data and waits for a cluster"
+	state, line := errtext.EmptyWaits, "this member has no data and waits for a cluster"
 	if f.Restored != "" {
 		state, line = errtext.RestoredWaits, "this member has restored data and waits for a cluster"
 	}

@@ -80,7 +80,8 @@ func (f *founder) running() (*running, string) {
 		}
 	}
 	if found != nil && found.Leader == nil {
-		return nil, fmt.Sprintf("%s belongs to cluster %v, which has no leader that could admit this member: start the other members of the cluster", at, found.ID)
+		return nil, fmt.Sprintf("%s belongs to cluster %v, which has no leader that could admit this member: "+
+			"start the members that are down. If all run, `coordd doctor` names the next step", at, found.ID)
 	}
 	if found != nil &&
 		f.Replica &&

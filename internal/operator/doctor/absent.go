@@ -32,6 +32,9 @@ func (e *exam) crashes() {
 // waits reports whether m has no report, but has said why it takes no part.
 func (m *member) waits() bool { return m.Report == nil && m.Waiting != nil }
 
+// empty reports whether m has said that it has no data.
+func (m *member) empty() bool { return errtext.WaitsEmpty(m.Waiting.GetReason()) }
+
 // waitsFor returns the reason of a member that waits, without its details.
 func (m *member) waitsFor() string {
 	reason, details, _ := strings.Cut(m.Waiting.GetReason(), ": ")

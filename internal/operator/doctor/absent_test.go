@@ -81,7 +81,7 @@ func TestWaitingMembers(t *testing.T) {
 	if text := fmt.Sprint(Examine(answers, nil)); !strings.Contains(text, "start m2 with its data, and fix why m3 must wait") {
 		t.Errorf("with a member that is down: %s", text)
 	}
-	d.Members[1].Waiting = &coorddpb.Waiting{Reason: "it has no data"}
+	d.Members[1].Waiting = &coorddpb.Waiting{Reason: errtext.EmptyWaits}
 	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "start m2") || !strings.Contains(text, "it has no data") {
 		t.Errorf("with a member without data: %s", text)
 	}

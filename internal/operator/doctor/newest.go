@@ -73,7 +73,7 @@ func (c *cluster) compare() (x comparison) {
 	for _, m := range c.members {
 		switch at := m.position(); {
 		case m.Report.GetAside() != "" || m.Report == nil && m.Member.GetName() == "": // it has other data, or none
-		case m.Report != nil && at != nil && at.Index == 0:
+		case m.empty() || m.Report != nil && at != nil && at.Index == 0:
 		case m.Report != nil && c.accused(m):
 			accused = append(accused, m)
 		case c.inLog(at):

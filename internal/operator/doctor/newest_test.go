@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 const ownOrigin = 0xab
@@ -110,6 +111,21 @@ func TestNewestDataInSummary(t *testing.T) {
 	d.Members[2].Report.Position = nil
 	if n := Summarize(d).Newest; !slices.Contains(n.Unseen, "m3") {
 		t.Errorf("without the position of m3: %+v", n)
+	}
+}
+
+// Only a member that has said so is known to have no data. Its old data may still be on a volume that is not mounted.
+func TestEmptyMembersHaveNoNewerData(t *testing.T) {
+	d := survivors()
+	d.Members[3].Waiting = &coorddpb.Waiting{Reason: errtext.EmptyWaits + ": the cluster has no leader"}
+	d.Members[4].Waiting = &coorddpb.Waiting{Reason: errtext.EmptyWaits}
+	d.Members[5].Waiting = &coorddpb.Waiting{Reason: "it has no data, or has found its files damaged"}
+	if got := Summarize(d).Newest.Unseen; !slices.Equal(got, []string{"m6", "m7"}) {
+		t.Errorf("the data of %v are not seen, want m6 and m7", got)
+	}
+	const want = "start m7 with its data, and correct any wrong mount or --data-dir of m4 and m5, and fix why m6 must wait"
+	if got := findingOf("quorum-lost", Answer{Description: d}).Next[0].Text; !strings.Contains(got, want) {
+		t.Errorf("the first step is %q, want %q", got, want)
 	}
 }
 

@@ -100,11 +100,23 @@ func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step, rebuilds 
 // revival returns a clause that says how to get the silent voters back, or "". One that waits with damaged files
 // needs a quorum to return.
 func revival(silent []*member) string {
-	down := slices.DeleteFunc(slices.Clone(silent), (*member).waits)
-	waiting := slices.DeleteFunc(slices.Clone(silent), func(m *member) bool { return !m.waits() || m.position() != nil })
+	var down, empty, waiting []*member
+	for _, m := range silent {
+		switch {
+		case !m.waits():
+			down = append(down, m)
+		case m.empty():
+			empty = append(empty, m)
+		case m.position() == nil:
+			waiting = append(waiting, m)
+		}
+	}
 	var clauses []string
 	if len(down) > 0 {
 		clauses = append(clauses, fmt.Sprintf("start %s with %s data", names(down), verb(down, "its", "their")))
+	}
+	if len(empty) > 0 {
+		clauses = append(clauses, fmt.Sprintf("correct any wrong mount or --data-dir of %s", names(empty)))
 	}
 	if len(waiting) > 0 {
 		clauses = append(clauses, fmt.Sprintf("fix why %s must wait", names(waiting)))
