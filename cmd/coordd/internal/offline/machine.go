@@ -117,6 +117,10 @@ func (o *machineFlags) load(cmd *cobra.Command, args []string) (*embed.Config, e
 	c.Dir = cmp.Or(o.dir, c.Dir)
 	c.WALDir = cmp.Or(o.walDir, c.WALDir)
 	c.SecretFile = cmp.Or(c.SecretFile, cmd.Flags().Lookup("secret-file").Value.String())
+	if o.lacksSettings && c.SecretFile != "" {
+		// With a secret, the default address of a member has TLS.
+		c.AdvertisePeerURLs = []string{strings.Replace(embed.DefaultPeerURL, "http", "https", 1)}
+	}
 	if c.Dir == "" {
 		return nil, exit.Errorf(exit.Arguments, "the member's data directory is unknown: give its settings with --env-file, "+
 			"--config-file, --from-env, --from-pid or after --, and add --data-dir if they name none")
@@ -191,8 +195,8 @@ func warnOfLinks(cmd *cobra.Command, d datadir.Dir) {
 
 // warnOfDefaults warns if the member gets the default address because its settings were not given.
 func (o *machineFlags) warnOfDefaults(w *output.Lines, peerURLs []string) {
-	if o.lacksSettings && slices.Equal(peerURLs, []string{embed.DefaultPeerURL}) {
-		w.Line("Warning: the member's settings are missing, so it has the default address %s.", embed.DefaultPeerURL)
+	if o.lacksSettings && machine.IsDefault(peerURLs) {
+		w.Line("Warning: the member's settings are missing, so it has the default address %s.", peerURLs[0])
 		w.Line("Unless that is right, add --env-file, --config-file, or -- and the member's flags.\n")
 	}
 }

@@ -183,6 +183,21 @@ func TestCommandsSeeWhatTheMemberSees(t *testing.T) {
 	}
 }
 
+// The data file of a running member is locked, so a command without the settings asks at the default address.
+func TestDefaultAddressIsThatOfAStart(t *testing.T) {
+	t.Chdir(t.TempDir())
+	must.Get(credfiles.NewSecret("secret"))(t)
+	for _, flags := range []string{"--data-dir d", "--data-dir d --secret-file secret"} {
+		c, _, err := seenByCommand(t, t.TempDir(), flags)
+		must.OK(t, err)
+		m := must.Get(new(Settings).machineOf(t.Context(), c))(t)
+		want := must.Get(embed.Load(strings.Fields(flags), nil))(t).Config.AdvertisePeerURLs
+		if len(m.PeerURLs) > 0 || !slices.Equal(m.DefaultPeerURLs, want) {
+			t.Errorf("%s: got %v and the default %v, want only the default %v", flags, m.PeerURLs, m.DefaultPeerURLs, want)
+		}
+	}
+}
+
 // startDiscoveryService returns the endpoint of a service that expects one member with the token t.
 func startDiscoveryService(t *testing.T) string {
 	cfg := embed.NewTestConfig(t.TempDir())
