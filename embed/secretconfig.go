@@ -40,8 +40,8 @@ func hostPort(address string) (host, port string) {
 	return u.Hostname(), u.Port()
 }
 
-// listensEverywhere reports whether the default listeners are on all addresses. Config.Join alone is not enough, because
-// that would open the member to the network without anybody's choice.
+// listensEverywhere reports whether the default listeners are on all addresses. Config.Join alone is not enough,
+// because that would open the member to the network without anybody's choice.
 func (c *Config) listensEverywhere() bool { return len(c.Join) > 0 && (c.hasSecret() || c.Insecure) }
 
 // stayingLocal explains why other machines in Config.Join cannot reach a member. It is empty if they may.

@@ -105,7 +105,8 @@ func addWriter(t *testing.T, n *Node, name string, keys ...string) context.Conte
 	return auth.NewContext(t.Context(), &auth.Caller{User: name, Revision: n.Users().Revision})
 }
 
-// The owner of a lease is checked only before the proposal, so a member must not pass a lease that it does not know yet.
+// The owner of a lease is checked only before the proposal, so a member must not pass a lease that it does not know
+// yet.
 func TestEmptyLeaseAtAMemberThatLags(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -97,8 +97,8 @@ func (f packageFormat) upgradeCluster(t *testing.T, earlier string) {
 	}
 }
 
-// upgradeUnedited upgrades a machine whose member has its own settings in a drop-in of the unit. A package manager would
-// replace the file with the listen URLs without asking.
+// upgradeUnedited upgrades a machine whose member has its own settings in a drop-in of the unit. A package manager
+// would replace the file with the listen URLs without asking.
 func (f packageFormat) upgradeUnedited(t *testing.T, earlier string) {
 	m := f.machineWith(t, earlier)
 	settings := read(t, m.path(configFile))

@@ -76,7 +76,8 @@ func newMemberAdd(s *settings) *cobra.Command {
 	return c
 }
 
-// showIfPresent reports whether a member has a name or one of the peer URLs, and prints that. A majority confirms the list.
+// showIfPresent reports whether a member has a name or one of the peer URLs, and prints that. A majority confirms the
+// list.
 func showIfPresent(ctx context.Context, c *client.Client, p *output.Printer, name string, urls []string) (present bool, err error) {
 	r, err := c.MemberList(ctx)
 	if err != nil {

@@ -20,8 +20,8 @@ type Access struct {
 	Names []string
 }
 
-// Guard returns a handler that applies the rules, answers OPTIONS, and passes the permitted requests to next. Its server
-// must have [ListenerContext] as its BaseContext.
+// Guard returns a handler that applies the rules, answers OPTIONS, and passes the permitted requests to next. Its
+// server must have [ListenerContext] as its BaseContext.
 //
 // monitoring has the health checks and metrics among the paths of next. They are served for all hosts and origins,
 // unless a page of another origin uses a client certificate.

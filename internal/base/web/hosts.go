@@ -1,8 +1,8 @@
 package web
 
-// This file protects against DNS rebinding: a site lets its own name resolve to the address of a server, and the browser
-// then takes that server for a part of the site. Only the header Host reveals this. With TLS, the browser notices it
-// itself, because the certificate lacks the name.
+// This file protects against DNS rebinding: a site lets its own name resolve to the address of a server, and the
+// browser then takes that server for a part of the site. Only the header Host reveals this. With TLS, the browser
+// notices it itself, because the certificate lacks the name.
 
 import (
 	"context"

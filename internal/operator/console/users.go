@@ -37,7 +37,7 @@ func (v *visit) changeUsers(ctx context.Context, f func(context.Context, *client
 	return f(ctx, c)
 }
 
-// changePassword gives the user q.Name the password q.Password.
+// changePassword sets the password of the user q.Name to q.Password.
 func (v *visit) changePassword(ctx context.Context, q *query) (any, error) {
 	return v.changeUsers(ctx, func(ctx context.Context, c *client.Client) (any, error) {
 		_, err := password.Change(ctx, c, v.user, q.Name, q.Password)

@@ -141,8 +141,8 @@ func (t *adding) checkName(ctx context.Context) error {
 	return err
 }
 
-// checkOverlap returns an error if the keys of the prefix belong to another role: one with a permission within the prefix,
-// or for a wider prefix that has a quota. A role for all tenants has neither.
+// checkOverlap returns an error if the keys of the prefix belong to another role: one with a permission within the
+// prefix, or for a wider prefix that has a quota. A role for all tenants has neither.
 func (t *adding) checkOverlap() error {
 	other, key, found := t.parts.otherRole(t.Name, func(key string) bool {
 		return strings.HasPrefix(key, t.Prefix) || strings.HasPrefix(t.Prefix, key) && t.parts.quota(key) != nil

@@ -18,7 +18,8 @@ type Removal struct {
 	// Keys is the number of keys that had the prefix when the plan was made.
 	Keys int64
 
-	// quotas contains the prefix and those within it that have a quota, in ascending order. It is empty if only the role is left.
+	// quotas contains the prefix and those within it that have a quota, in ascending order. It is empty if only the role
+	// is left.
 	quotas []string
 	// revision is the one at which Keys was counted.
 	revision int64
@@ -34,7 +35,8 @@ type Removed struct {
 	LeasesLeft int64
 }
 
-// PlanRemoval returns what [Admin.Remove] would delete. It returns a [Refusal] if others may depend on a part of the tenant.
+// PlanRemoval returns what [Admin.Remove] would delete. It returns a [Refusal] if others may depend on a part of the
+// tenant.
 func (a Admin) PlanRemoval(ctx context.Context, name string) (Removal, error) {
 	if err := CheckName(name); err != nil {
 		return Removal{}, err

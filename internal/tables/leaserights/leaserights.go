@@ -38,8 +38,8 @@ func (v View) Has(id int64) bool {
 	return ok && !v.Users.HidesLeases(v.Caller, owner)
 }
 
-// Lacks reports whether the caller is not root, and a lease is missing or hidden. The caller's rights to such a lease are
-// known only after the member has caught up.
+// Lacks reports whether the caller is not root, and a lease is missing or hidden. The caller's rights to such a lease
+// are known only after the member has caught up.
 func (v View) Lacks(id int64) bool { return v.Users.Admin(v.Caller) != nil && !v.Has(id) }
 
 // MayRead returns nil if the caller is a user who may read all keys of a lease. A hidden lease has none.
@@ -76,8 +76,8 @@ func (v View) MayAttach(id int64, key []byte) error {
 	return nil
 }
 
-// reservedFor returns the owner of a lease, and reports whether that is another user, with whom the caller shares no keys
-// of the lease. Nothing is reserved against root, or for a user that was deleted.
+// reservedFor returns the owner of a lease, and reports whether that is another user, with whom the caller shares no
+// keys of the lease. Nothing is reserved against root, or for a user that was deleted.
 func (v View) reservedFor(id int64) (owner string, reserved bool) {
 	if v.Users.Admin(v.Caller) == nil || !v.Has(id) {
 		return "", false
