@@ -61,7 +61,7 @@ func CheckName(name string) error {
 	case "":
 		return errors.New("the name of the tenant is empty")
 	case auth.Root, auth.Backup:
-		return fmt.Errorf("the role %s can read all keys, so it is no tenant", name)
+		return fmt.Errorf("the role %s can read all keys, so it is no tenant: choose another name", name)
 	}
 	return nil
 }
