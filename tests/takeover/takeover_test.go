@@ -52,7 +52,14 @@ func TestAlone(t *testing.T) {
 		s.put(m, "1")
 		s.put(m, "2")
 		before := s.state(c)
-		s.ends(true, "cannot take over", s.coordd, cluster.NewMember(t, m.Name, "--data-dir", m.Dir).Args()...)
+		early := cluster.NewMember(t, m.Name)
+		early.Use(s.coordd, "--data-dir", m.Dir)
+		must.OK(t, early.Start())
+		s.logs(early, "waiting for the data directory")
+		early.Stop()
+		if _, err := os.Stat(filepath.Join(m.Dir, "member", "wal", "0000000000000000-0000000000000000.wal")); err != nil {
+			t.Fatalf("a start beside the running etcd has changed its files: %v", err)
+		}
 		s.run(s.coordd, m)
 		if after := s.state(c); after != before {
 			t.Fatalf("before: %safter:  %s", before, after)
