@@ -113,7 +113,7 @@ func TestRebuildAfterEmptyStart(t *testing.T) {
 		awaitArchived(t, c)
 	}
 	m.Stop()
-	refused(t, "the current cluster of this member, has BEGUN WITHOUT the data", rebuildOn(m)...)
+	refused(t, "they belong to different clusters", rebuildOn(m)...)
 	refusal := cluster.Run(t, waitTimeout, rebuildOn(m)...).Stderr
 	choices := regexp.MustCompile(`(?m)^  --position (\S+)$`).FindAllStringSubmatch(refusal, -1)
 	if len(choices) < 2 {

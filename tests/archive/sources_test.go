@@ -94,7 +94,7 @@ func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
 	put(t, c.Native(t), "k", "accident")
 	m.Stop()
 
-	refused(t, "has BEGUN WITHOUT the data", rebuildOn(m)...)
+	refused(t, "they belong to different clusters", rebuildOn(m)...)
 	refusal := cluster.Run(t, waitTimeout, rebuildOn(m)...).Stderr
 	choice := regexp.MustCompile(`(?m)^  --use (\S+` + ending + `)$`).FindStringSubmatch(refusal)
 	if choice == nil {

@@ -87,7 +87,7 @@ const adviseReplacing = "stop its members, run `coordd rebuild` here, and `coord
 func objectToUnrelated(own *Source, cluster peer) []objection {
 	reason := fmt.Sprintf("the cluster of %v was not made from the data in %s, so it may lack their writes", cluster, own.Path)
 	advice := adviseComparing
-	switch began := beginningOf(own, cluster.peerInfo); {
+	switch {
 	case cluster.peerInfo.Unused:
 		reason = fmt.Sprintf("the cluster of %v is EMPTY, so it lacks all writes in %s", cluster, own.Path)
 		advice = adviseReplacing
@@ -96,14 +96,6 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 		reason = fmt.Sprintf("the cluster of %v was not made from the data in %s, but by another rebuild from "+
 			"the same or newer data, so it lacks only the writes since the rebuild here", cluster, own.Path)
 		advice = "to keep the writes of both, add --force, and then run the `coordd revert` that this command prints"
-	case began == otherBeganEmpty:
-		reason = fmt.Sprintf("the cluster of %v began empty%s, so it lacks all writes in %s",
-			cluster, doubtOf(cluster.peerInfo), own.Path)
-		advice = adviseReplacing
-	case began == ownBeganEmpty:
-		reason = fmt.Sprintf("%s is of a cluster that began empty%s, whose writes the cluster of %v lacks",
-			own.Path, own.doubt(), cluster)
-		advice = "to look at them, run `" + own.openCommand() + "`"
 	}
 	return objectToLoss(guardUnrelated, reason, advice)
 }

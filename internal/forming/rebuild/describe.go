@@ -157,23 +157,7 @@ func (s *Source) ancestry(all []*Source) (traits []string) {
 			return append(traits, "made by the rebuild of "+when)
 		}
 	}
-	const anew = "has BEGUN WITHOUT the data of the earlier cluster"
-	switch {
-	case s.beganAnew(timelines, others):
-		return append(traits, anew+s.doubt())
-	case slices.ContainsFunc(others, func(o *Source) bool { return s.Profile().BeganEmptyAfter(o.Profile()) }):
-		// Only the times point to s. After a wrong clock, s has the real data.
-		return append(traits, anew+" (unless a clock was wrong: check the dates)")
-	}
 	return append(traits, fmt.Sprintf("origin %016x", s.Origin))
-}
-
-// beganAnew reports whether the cluster of s has begun without data after one of the others, as the archive or
-// their contents show.
-func (s *Source) beganAnew(timelines, others []*Source) bool {
-	archived := func(t *Source) bool { return t.beganEmpty && sameCluster(s, t) }
-	older := func(o *Source) bool { return beginningOf(s, o.asPeerInfo()) == ownBeganEmpty }
-	return slices.ContainsFunc(timelines, archived) || slices.ContainsFunc(others, older)
 }
 
 func timeText(t time.Time) string { return t.Local().Format(spelling.TimeLayout) }

@@ -28,7 +28,7 @@
 //   - A refusal that names --force lists all that the flag overrides. If a replay shows more, the operator is asked
 //     again.
 //   - Whoever must choose between two clusters sees the keys and times of both, as far as they are known. No advice
-//     leads from data to a cluster that began empty in their place.
+//     prefers one of two unrelated clusters that both have writes.
 //   - A time can cause an objection, and can change the words of a refusal. It never chooses a source.
 //   - A rebuild cannot see stopped members on other machines. So each rejoin compares the files of its machine with
 //     the entry from which the cluster was made. After an undo, these are its kept files.

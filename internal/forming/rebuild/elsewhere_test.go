@@ -9,8 +9,8 @@ import (
 
 // Only the revisions of the chosen cluster show whether the later entries in a snapshot are writes.
 func TestSnapshotsElsewhere(t *testing.T) {
-	chosen, beganEmpty := backup(Snapshot, "11"), dir(1, "111", foreign)
-	chosen.Revision, beganEmpty.Revision = 2, 9
+	chosen, unrelated := backup(Snapshot, "11"), dir(1, "111", foreign)
+	chosen.Revision, unrelated.Revision = 2, 9
 	for revision, refused := range map[int]bool{2: false, 3: true} {
 		p := survivor(2, 0, false)
 		p.peerInfo.Order = "on=m1"
@@ -18,7 +18,7 @@ func TestSnapshotsElsewhere(t *testing.T) {
 			Path:     fmt.Sprintf("m2-a-20270105T114610Z-%d.db", revision),
 			Position: &coorddpb.LogPosition{Origin: oldOrigin, Index: 5},
 		}}}}
-		f := facts{sources: []*Source{beganEmpty, chosen}, peers: []peer{p}}
+		f := facts{sources: []*Source{unrelated, chosen}, peers: []peer{p}}
 		if err := f.checkSnapshotsElsewhere(chosen); (err != nil) != refused {
 			t.Errorf("revision %d: got %v", revision, err)
 		}

@@ -4,6 +4,7 @@ package rebuild
 
 import (
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/lineage"
 )
 
 // objection is a reason to refuse that depends on something that only the operator knows.
@@ -24,6 +25,14 @@ func indented(lines []string) keytext.Layout {
 		text += keytext.Sprintf("\n  %s", line)
 	}
 	return keytext.Layout(text)
+}
+
+// sides describes the data of a source and of another cluster, in keys and times.
+func sides(s *Source, other lineage.Profile) []string {
+	return []string{
+		"these data:   " + s.Profile().String(),
+		"that cluster: " + other.String(),
+	}
 }
 
 // sidesOf returns the sides of the first objection that has some.

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 )
@@ -59,4 +61,21 @@ func (r *rebuilding) unjoined(former []*member.Member) (labels []string) {
 		}
 	}
 	return labels
+}
+
+// asPeerInfo returns what a member with the data of s would say about its members and its predecessor.
+func (s *Source) asPeerInfo() *peerpb.InfoResponse {
+	info := &peerpb.InfoResponse{Predecessor: s.record.Predecessor}
+	for _, m := range s.members {
+		info.Members = append(info.Members, &rpcpb.Member{
+			ID:        uint64(m.ID),
+			Name:      m.Name,
+			PeerURLs:  m.PeerURLs,
+			IsLearner: m.IsLearner,
+		})
+	}
+	for _, id := range s.removed {
+		info.Removed = append(info.Removed, uint64(id))
+	}
+	return info
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 )
 
@@ -139,8 +140,8 @@ func (f *facts) offers(snapshot *Source) bool {
 	if _, refusal := choose(f.sources); refusal == nil {
 		return false
 	}
-	beganEmpty := func(s *Source) bool { return beginningOf(s, snapshot.asPeerInfo()) == ownBeganEmpty }
-	return snapshot.scheduled || slices.ContainsFunc(f.sources, beganEmpty)
+	unrelated := func(s *Source) bool { return hasData(s) && s.Problem == "" && relate(s, snapshot) == lineage.Unrelated }
+	return snapshot.scheduled || slices.ContainsFunc(f.sources, unrelated)
 }
 
 // undoes reports whether the rebuild returns from the member's files to earlier ones, or to another cluster.

@@ -41,7 +41,6 @@ func (f *facts) checkBeside(p peer, related bool) error {
 		otherwise = adviseCopy
 	}
 	rebuilt := p.peerInfo.Predecessor != nil && !p.belongsTo(f.own)
-	older := f.olderThan(p)
 	switch {
 	case rebuilt && p.replaces(f.own), rebuilt && p.serves && f.own.Empty:
 		return refuse(guardRebuilt, "%v belongs to a cluster that was rebuilt or restored already: %s.\n"+
@@ -50,10 +49,10 @@ func (f *facts) checkBeside(p peer, related bool) error {
 		return refuse(guardRebuilt, "%v belongs to a cluster that was rebuilt or restored already, but not from these data:%s\n"+
 			"To keep these data, stop all its members, and repeat the command. To keep that cluster, %s%s",
 			p, indented(sides(f.own, p.profile())), adviseRejoin, otherwise)
-	case p.serves && older != nil:
-		return refuse(guardServes, "the cluster of %v serves, but it began empty%s, and not with the data of %v:%s\n"+
-			"To bring these data back, stop all its members, and repeat the command%s",
-			p, doubtOf(p.peerInfo), older, indented(sides(older, p.profile())), otherwise)
+	case p.serves && hasData(f.own) && f.own.Problem == "" && !p.belongsTo(f.own):
+		return refuse(guardServes, "the cluster of %v serves, and it was not made from the data in %s:%s\n"+
+			"To replace that cluster, stop all its members, and repeat the command. To keep it, %s%s",
+			p, f.own.Path, indented(sides(f.own, p.profile())), adviseRejoin, otherwise)
 	case p.serves:
 		return refuse(guardServes, "the cluster of %v serves, so a rebuild would create a second one.\n"+
 			"To replace its data, stop all its members, and repeat the command. To return to it with a lost or "+
@@ -143,13 +142,6 @@ func (f *facts) describeRival(rival *peerpb.InfoResponse) (reason, advice string
 	const join = "start that cluster, which the member's log names, and " + adviseRejoin
 	if lineage.Of(rival).Replaces(f.own.lineage()) {
 		return standsAside, join
-	}
-	switch beginningOf(f.own, rival) {
-	case otherBeganEmpty:
-		return standsAside + ", which began empty" + doubtOf(rival) + ", and not with these data",
-			"stop all members of that cluster"
-	case ownBeganEmpty:
-		return standsAside + ", and these data are of a cluster that began empty" + f.own.doubt(), join
 	}
 	return standsAside + ", which was not made from these data", "compare both. To keep the other one, " + join
 }

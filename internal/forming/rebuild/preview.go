@@ -114,7 +114,7 @@ func (s *Source) readContents(ctx context.Context, limits countLimits) (*peerpb.
 		return nil, err
 	}
 	c := &peerpb.Contents{Keys: all.Count}
-	c.FirstWriteMs, c.LastWriteMs, c.BeganEmpty = m.Times.View(m.KV.CompactedRevision(), m.KV.Revision()).Extent()
+	c.FirstWriteMs, c.LastWriteMs, _ = m.Times.View(m.KV.CompactedRevision(), m.KV.Revision()).Extent()
 	return c, nil
 }
 

@@ -53,7 +53,7 @@ func TestContentsIncludeTheWAL(t *testing.T) {
 		must.Get(c.Compact(ctx, deleted.Header.Revision))(t)
 	})
 	s := readUnchanged(t, d)
-	if c := s.contents; c.GetKeys() != 50 || !c.BeganEmpty || c.FirstWriteMs == 0 || c.LastWriteMs != s.Time.UnixMilli() {
+	if c := s.contents; c.GetKeys() != 50 || c.FirstWriteMs == 0 || c.LastWriteMs != s.Time.UnixMilli() {
 		t.Errorf("got %v, and the last entry is of %s", c, s.Time.Format(time.RFC3339Nano))
 	}
 	for _, limits := range []countLimits{{file: 1, rows: 1 << 30}, {file: 1 << 30, rows: 100}} {

@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,8 +19,8 @@ import (
 )
 
 var (
-	realContents  = &peerpb.Contents{Keys: 50, FirstWriteMs: 1000, LastWriteMs: 2000, BeganEmpty: true}
-	wipedContents = &peerpb.Contents{Keys: 1, FirstWriteMs: 3000, LastWriteMs: 3000, BeganEmpty: true}
+	realContents  = &peerpb.Contents{Keys: 50, FirstWriteMs: 1000, LastWriteMs: 2000}
+	wipedContents = &peerpb.Contents{Keys: 1, FirstWriteMs: 3000, LastWriteMs: 3000}
 )
 
 // anew returns a serving member of a cluster with the old id and another origin.
@@ -42,122 +43,32 @@ func refusalsBeside(own *Source, other peer) map[string]error {
 	return all
 }
 
-func TestNoAdviceLeadsToAClusterThatBeganEmpty(t *testing.T) {
-	own := dir(1, "11", func(s *Source) { s.contents = realContents })
-	for name, err := range refusalsBeside(own, anew(wipedContents)) {
+// Nothing proves which of two unrelated clusters is the real one, so their keys and times do not change the advice.
+func TestNoAdvicePrefersAnUnrelatedCluster(t *testing.T) {
+	refusals := func(ours, theirs *peerpb.Contents) map[string]error {
+		return refusalsBeside(dir(1, "11", func(s *Source) { s.contents = ours }), anew(theirs))
+	}
+	withoutSides := regexp.MustCompile(`(?m)^  (these data|that cluster):.*$`)
+	reversed := refusals(wipedContents, realContents)
+	for name, err := range refusals(realContents, wipedContents) {
 		text := fmt.Sprint(err)
-		if strings.Contains(text, adviseRejoin) || !strings.Contains(text, "began empty") {
-			t.Errorf("%s: %s", name, text)
-		}
 		if !strings.Contains(text, "these data:   50 keys") || !strings.Contains(text, "that cluster: 1 key") {
 			t.Errorf("%s does not show both sides: %s", name, text)
 		}
+		if other := fmt.Sprint(reversed[name]); withoutSides.ReplaceAllString(text, "") != withoutSides.ReplaceAllString(other, "") {
+			t.Errorf("%s takes a side:\n%s\n%s", name, text, other)
+		}
 	}
 }
 
-// Staging is older than production, and is to get production's snapshot. A rebuild would not bring its own data back.
-func TestRefusalPromisesOnlyTheChosenData(t *testing.T) {
+func TestOnlyForceGivesUpTheWritesOfASurvivor(t *testing.T) {
 	own := dir(1, "11", func(s *Source) { s.contents = realContents })
-	young := dir(2, "11", foreign, func(s *Source) { s.contents = wipedContents })
-	for _, chosen := range []*Source{own, young} {
-		f := &facts{own: own, sources: []*Source{own, young}, explicit: chosen, peers: []peer{anew(wipedContents)}}
-		err := f.checkAlone()
-		if guardOf(err) != guardServes || strings.Contains(err.Error(), "bring these data back") != (chosen == own) {
-			t.Errorf("%v: got %v", chosen, err)
-		}
+	wiped := []peer{anew(wipedContents)}
+	if _, err := admit(own, nil, wiped, false); guardOf(err) != guardUnrelated {
+		t.Errorf("without --force: got %v", err)
 	}
-}
-
-// Two of three members were wiped. Without the third, their cluster stays at a format level that dates no write.
-func TestUndatedClusterBeganEmpty(t *testing.T) {
-	own := dir(3, "11", func(s *Source) { s.contents = realContents })
-	wiped := anew(&peerpb.Contents{Keys: 900})
-	for i, m := range own.members {
-		m.Name = fmt.Sprint("m", m.ID)
-		m.PeerURLs = []string{"http://" + m.Name}
-		wiped.peerInfo.Members[i].PeerURLs = m.PeerURLs
-		if m.ID != own.id {
-			wiped.peerInfo.Members[i].Name = m.Name
-		}
-	}
-	for name, err := range refusalsBeside(own, wiped) {
-		if text := fmt.Sprint(err); strings.Contains(text, adviseRejoin) || !strings.Contains(text, "began empty") {
-			t.Errorf("%s: %s", name, text)
-		}
-	}
-}
-
-// The survivor of that disaster has been rebuilt, and a wiped member is to join it.
-func TestUndatedFilesBeganEmpty(t *testing.T) {
-	own := dir(1, "11", foreign, func(s *Source) { s.contents = &peerpb.Contents{Keys: 1} })
-	made := new(coorddpb.Rebuild)
-	for _, m := range own.members {
-		name := fmt.Sprint("m", m.ID)
-		m.PeerURLs = []string{"http://" + name}
-		made.Voters = append(made.Voters, &coorddpb.FormerVoter{Name: name, PeerUrls: m.PeerURLs})
-		if m.ID != 3 {
-			m.Name = name
-		}
-	}
-	_, err := admit(own, nil, []peer{successor(oldOrigin, made)}, false)
-	if text := fmt.Sprint(err); strings.Contains(text, adviseReplacing) || !strings.Contains(text, "began empty") {
-		t.Errorf("got %s", text)
-	}
-}
-
-// The real cluster has never seen its third voter, and all three members have begun empty since.
-func TestAbsentVoterIsNoProofOfEmptyStart(t *testing.T) {
-	own := dir(1, "11", func(s *Source) { s.contents = &peerpb.Contents{Keys: 50} })
-	later := dir(2, "1", foreign, func(s *Source) { s.contents = wipedContents })
-	for _, s := range []*Source{own, later} {
-		for _, m := range s.members {
-			m.PeerURLs = []string{fmt.Sprint("http://m", m.ID)}
-			if s == later || m.ID != 3 {
-				m.Name = fmt.Sprint("m", m.ID)
-			}
-		}
-	}
-	wiped := anew(wipedContents)
-	wiped.peerInfo.Members = later.asPeerInfo().Members
-	refusals := refusalsBeside(own, wiped)
-	for name, text := range map[string]string{
-		"choice":     own.describe([]*Source{own, later}).Relation,
-		"rejoin":     fmt.Sprint(refusals["rejoin"]),
-		"quarantine": fmt.Sprint(refusals["rebuild in quarantine"]),
-	} {
-		if !strings.Contains(text, "check the keys") {
-			t.Errorf("%s states a guess as a fact: %s", name, text)
-		}
-	}
-}
-
-// The real cluster has never seen its third voter, which has the data of a later empty start.
-func TestAbsentVoterOfOtherClusterIsNoProofOfEmptyStart(t *testing.T) {
-	own := dir(3, "11", func(s *Source) { s.contents = wipedContents })
-	other := anew(&peerpb.Contents{Keys: 50})
-	for i, m := range own.members {
-		m.Name = fmt.Sprint("m", m.ID)
-		m.PeerURLs = []string{"http://" + m.Name}
-		other.peerInfo.Members[i].PeerURLs = m.PeerURLs
-		if m.ID != own.id {
-			other.peerInfo.Members[i].Name = m.Name
-		}
-	}
-	for name, err := range refusalsBeside(own, other) {
-		if text := fmt.Sprint(err); !strings.Contains(text, "check the keys") {
-			t.Errorf("%s states a guess as a fact: %s", name, text)
-		}
-	}
-}
-
-func TestNoAdviceLeadsFromTheRealCluster(t *testing.T) {
-	own := dir(1, "11", func(s *Source) { s.contents = wipedContents })
-	all := refusalsBeside(own, anew(realContents))
-	if text := fmt.Sprint(all["rejoin"]); guardOf(all["rejoin"]) != guardUnrelated || strings.Contains(text, adviseReplacing) {
-		t.Errorf("rejoin: %s", text)
-	}
-	if text := fmt.Sprint(all["rebuild in quarantine"]); !strings.Contains(text, adviseRejoin) {
-		t.Errorf("rebuild: %s", text)
+	if a, err := admit(own, nil, wiped, true); err != nil || a.loss == "" {
+		t.Errorf("with --force: got the loss %q, %v", a.loss, err)
 	}
 }
 

@@ -125,7 +125,7 @@ func TestSurvivorGoesBeforeTheName(t *testing.T) {
 	}{
 		"other cluster": {origin: s.Origin + 1, want: guardNoData},
 		"same cluster":  {origin: s.Origin},
-		"began empty":   {origin: s.Origin + 1, unused: true},
+		"unused":        {origin: s.Origin + 1, unused: true},
 		"chosen":        {origin: s.Origin + 1, use: saved},
 	} {
 		info := survivor(2, 1, false).peerInfo

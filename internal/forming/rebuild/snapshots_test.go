@@ -66,7 +66,7 @@ func TestWhoseSnapshots(t *testing.T) {
 		"wiped twice":        {wiped, all{of("a", other, "11", here), of("b", 7, "1", here)}, "[a b] [] [] []"},
 		"before a rebuild":   {own(rebuilt), all{of("a", other, "11", here)}, "[] [a] [] []"},
 		"before two":         {own(rebuilt), all{at(1000, of("a", third, "11", here))}, "[] [a] [] []"},
-		"began empty since":  {own(rebuilt), all{at(3000, of("a", third, "11", here))}, "[a] [] [] []"},
+		"bootstrapped since": {own(rebuilt), all{at(3000, of("a", third, "11", here))}, "[a] [] [] []"},
 		"without a time":     {own(rebuilt), all{of("a", third, "11", here)}, "[a] [] [] []"},
 		"saved before it":    {own(rebuilt), all{of("m1-1-19700101T000001Z-2.db", third, "11", here)}, "[] [2.db] [] []"},
 		"saved after it":     {own(rebuilt), all{of("m1-1-19700101T000003Z-2.db", third, "11", here)}, "[2.db] [] [] []"},
@@ -130,8 +130,8 @@ func TestSnapshotsOfRebuiltClusters(t *testing.T) {
 		"with 16 digits":       {all{of(1, 9, here), of(3, long(2), here)}, "[3]"},
 		"rebuilt twice":        {all{of(5, short(4), here), of(1, 9, here), of(3, short(2), here)}, "[5]"},
 		"other members":        {all{of(1, 9, "m2@two"), of(3, short(2), here)}, "[3]"},
-		"began empty":          {all{of(1, 9, here), of(3, 99, here)}, "[1 3]"},
-		"began empty since":    {all{of(1, 9, here), of(3, short(2), here), of(4, 9, here)}, "[3 4]"},
+		"bootstrapped":         {all{of(1, 9, here), of(3, 99, here)}, "[1 3]"},
+		"bootstrapped since":   {all{of(1, 9, here), of(3, short(2), here), of(4, 9, here)}, "[3 4]"},
 		"old one has run on":   {all{of(3, 9, here), of(4, short(2), here)}, "[3 4]"},
 		"the same, 16 digits":  {all{of(3, 9, here), of(4, long(2), here)}, "[3 4]"},
 		"name is too early":    {all{writtenOn(3, of(1, 9, here)), of(4, short(2), here)}, "[1 4]"},
@@ -201,9 +201,6 @@ func TestDamagedSnapshotOffersThePreviousOne(t *testing.T) {
 
 func TestDescriptions(t *testing.T) {
 	type all = []*Source
-	counted := func(first int64) func(*Source) {
-		return func(s *Source) { s.contents = &peerpb.Contents{Keys: 1, FirstWriteMs: first, BeganEmpty: true} }
-	}
 	for name, c := range map[string]struct {
 		sources all
 		// ends has the end of the relation of each source.
@@ -222,15 +219,5 @@ func TestDescriptions(t *testing.T) {
 				t.Errorf("%s, %v: got %+v", name, s, d)
 			}
 		}
-	}
-	wiped := all{dir(1, "1", counted(2e12)), backup(Snapshot, "11", foreign, counted(1e12)), backup(Snapshot, "1")}
-	says := func(i int, text string) bool { return strings.Contains(wiped[i].describe(wiped).Relation, text) }
-	if !says(0, "BEGUN WITHOUT") || says(1, "BEGUN WITHOUT") || says(0, theNewest) {
-		t.Errorf("only the younger cluster has begun without data: %s", listChoices(wiped, wiped))
-	}
-	// The real cluster has more writes, and the empty one has begun in 1970.
-	wiped = all{dir(1, "1", counted(1e5)), backup(Snapshot, "11", foreign, counted(1e12))}
-	if says(1, "BEGUN WITHOUT") && !says(1, "unless a clock was wrong") {
-		t.Errorf("the times alone have marked the real data as an empty start: %s", listChoices(wiped, wiped))
 	}
 }

@@ -141,8 +141,8 @@ type archived struct {
 	founded time.Time
 	// timelines has the choices of an archive that has no single newest state.
 	timelines []*Source
-	// isTimeline is set for such a choice, and beganEmpty if its cluster follows another one without inheriting data.
-	isTimeline, beganEmpty bool
+	// isTimeline is set for such a choice.
+	isTimeline bool
 }
 
 // close releases the files of a source, which may be nil. They were only read, so errors do not matter.

@@ -201,16 +201,12 @@ func (r *rebuilding) addNewerTimelines(ctx context.Context) error {
 
 // listTimelines notes the last state of each restore window of the archive.
 func (r *rebuilding) listTimelines(catalog *archive.Catalog, path string) {
-	for i, c := range catalog.Clusters {
+	for _, c := range catalog.Clusters {
 		for _, p := range c.Windows {
 			if len(p.Snapshots) == 0 {
 				continue
 			}
-			s := &Source{
-				Kind:     Archive,
-				Path:     path,
-				archived: archived{isTimeline: true, beganEmpty: i > 0 && c.Parent == 0},
-			}
+			s := &Source{Kind: Archive, Path: path, archived: archived{isTimeline: true}}
 			r.describeArchive(s, archive.Plan{Window: p, Snapshot: p.Snapshots[len(p.Snapshots)-1], Until: p.End().Index})
 			r.timelines = append(r.timelines, s)
 		}

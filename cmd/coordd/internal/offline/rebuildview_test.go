@@ -22,7 +22,7 @@ const (
 // afterLostQuorum returns the plan of the survivor among five voters with an archive and a shared --backup-dir.
 func afterLostQuorum() *rebuild.Plan {
 	keys := lineage.Profile{
-		Contents: &peerpb.Contents{Keys: 1_234_567, FirstWriteMs: 1e12, LastWriteMs: 2e12, BeganEmpty: true},
+		Contents: &peerpb.Contents{Keys: 1_234_567, FirstWriteMs: 1e12, LastWriteMs: 2e12},
 	}
 	own := &rebuild.Source{Kind: rebuild.Directory, Path: "/var/lib/coordd", Revision: 48211}
 	own.Description = rebuild.Description{
