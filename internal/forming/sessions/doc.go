@@ -33,5 +33,13 @@
 // it has found, and [FirstRevision] continues from there. At format level 1, each raise adds a large minimum, which
 // would move the cluster ahead of its clock. There, the start does not raise the revision again.
 //
+// # Without a time
+//
+// With etcd's flags, each initial member is restored on its own, and a majority starts without the others. They cannot
+// agree on a time, so End raises the revision by fixed numbers, and only the start uses the clock. If the old cluster
+// was never restored, the revisions of the stand-ins are still unused. Otherwise, a lost write may have created a key
+// that is not renamed at the very revision of its stand-in. Then the fence of that one holder passes until the stand-in
+// expires. No other holder passes meanwhile, because the key exists and has one revision.
+//
 // The package has no goroutines and no locks.
 package sessions

@@ -22,7 +22,8 @@ const batchRevisions = 100
 
 // Options are all that the result of [End] depends on, apart from the data.
 type Options struct {
-	// Now is the time for the revision clock. The old cluster must have stopped before it.
+	// Now is the time for the revision clock. The old cluster must have stopped before it. It is zero for initial
+	// members that cannot agree on a time.
 	Now time.Time
 	// Clock is that of the new cluster, see [apply.Machine.SetClockKeepingLevel].
 	Clock apply.Clock
@@ -47,31 +48,55 @@ func End(ctx context.Context, path string, o Options) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	e := ending{m: m, standIns: standIns{}}
-	for _, s := range sessions {
-		if err := e.grant(s, &r); err != nil {
-			return r, err
-		}
-	}
-	if err := e.moveKeys(ctx, sessions); err != nil {
+	if err := end(ctx, m, sessions, &r); err != nil {
 		return r, err
 	}
-	for _, s := range sessions {
-		if len(s.kept) > 0 {
-			continue
-		}
-		if _, err := m.Leases.Revoke(s.ID); err != nil {
-			return r, err
-		}
-	}
-	r.Final = m.Members.Level() == member.FirstLevel
+	r.Final = m.Members.Level() == member.FirstLevel && !o.Now.IsZero()
 	if !r.Final {
 		record(m, found)
 	}
 	return r, m.Commit(true)
 }
 
-// ending is one call of End.
+// EndInPlace ends the sessions in the machine of a sole member, which has just raised its revision. The result is
+// durable. After an error or a crash, every key still exists, and EndInPlace must be called again.
+func EndInPlace(m *apply.Machine) (Report, error) {
+	// An interruption could separate an owner key from its guard.
+	ctx := context.Background()
+	sessions, r, err := survey(ctx, m)
+	if err != nil || len(sessions) == 0 {
+		return r, err
+	}
+	if err := end(ctx, m, sessions, &r); err != nil {
+		return r, err
+	}
+	m.Publish()
+	return r, m.Commit(true)
+}
+
+// end replaces the sessions by stand-ins, and adds those to the report.
+func end(ctx context.Context, m *apply.Machine, sessions []fate, r *Report) error {
+	e := ending{m: m, standIns: standIns{}}
+	for _, s := range sessions {
+		if err := e.grant(s, r); err != nil {
+			return err
+		}
+	}
+	if err := e.moveKeys(ctx, sessions); err != nil {
+		return err
+	}
+	for _, s := range sessions {
+		if len(s.kept) > 0 {
+			continue
+		}
+		if _, err := m.Leases.Revoke(s.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ending is one call of end.
 type ending struct {
 	m        *apply.Machine
 	standIns standIns
@@ -98,7 +123,7 @@ func (e ending) grant(s fate, r *Report) error {
 	return nil
 }
 
-// unusedID returns an id for the stand-in of a session. It depends on the raised revision, so each restore has others.
+// unusedID returns an id for the stand-in of a session. It depends on the raised revision, so no client knows it.
 // It is positive and has 16 hexadecimal digits, so that it looks the same with and without leading zeros.
 func (e ending) unusedID(session lease.ID) lease.ID {
 	input := binary.BigEndian.AppendUint64(nil, uint64(e.m.KV.Revision()))

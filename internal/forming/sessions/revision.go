@@ -19,6 +19,14 @@ const (
 	recordFormat = "%d %d"
 )
 
+// These numbers give the first revision of stand-ins without a time.
+const (
+	// timelessFloor is above the revisions of a cluster that was never restored, and below each revision clock.
+	timelessFloor = 1 << 40
+	// timelessGap passes the first of the lost writes. The clock counts it in less time than a start takes.
+	timelessGap = 1 << 12
+)
+
 // raise raises the revision as the start of a restored cluster would. It returns the revision before that. The times of
 // the revisions stay until the start, which compares them with its clock.
 func raise(m *apply.Machine, o Options) (found int64, err error) {
@@ -29,7 +37,10 @@ func raise(m *apply.Machine, o Options) (found int64, err error) {
 		m.Publish()
 	}
 	found = m.KV.Revision()
-	raised := apply.FirstRevision(m.Members.Level(), found, o.Now)
+	raised := max(found+timelessGap, timelessFloor)
+	if !o.Now.IsZero() {
+		raised = apply.FirstRevision(m.Members.Level(), found, o.Now)
+	}
 	if err := m.KV.Raise(raised); err != nil {
 		return 0, err
 	}

@@ -168,15 +168,15 @@ func Preview(ctx context.Context, path string) (r Report, err error) {
 	return r, errors.Join(err, m.Close())
 }
 
-// Any reports whether a table with its keys has a session.
-func Any(t *lease.Table) bool {
+// anySession reports whether a table with its keys has a session.
+func anySession(t *lease.Table) bool {
 	return slices.ContainsFunc(t.List(), func(l lease.Lease) bool { return fateOf(t, l).session })
 }
 
 // InFile reports whether the data file at path has a session. It reads the keys only if the leases leave that open.
 func InFile(ctx context.Context, path string) (bool, error) {
 	// Without their keys, only the short leases are known to be sessions.
-	found, err := hasLease(path, Any)
+	found, err := hasLease(path, anySession)
 	if err != nil || found {
 		return found, err
 	}

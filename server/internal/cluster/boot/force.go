@@ -18,7 +18,6 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
@@ -34,13 +33,17 @@ func (s *Storage) force(ctx context.Context, cfg Config, how Force) error {
 	file := filepath.Join(s.Dir, forcedFile)
 	switch how {
 	case forceNow:
-		return s.forceNewCluster(ctx, cfg, file)
+		if err := s.forceNewCluster(ctx, cfg, file); err != nil {
+			return err
+		}
 	case forceRearm:
-		return errors.Join(cfg.Dir.FS.Remove(file), cfg.Dir.FS.SyncDir(s.Dir))
+		if err := errors.Join(cfg.Dir.FS.Remove(file), cfg.Dir.FS.SyncDir(s.Dir)); err != nil {
+			return err
+		}
 	case forceIgnore:
 		cfg.Logger.Warn("--force-new-cluster has no effect: it was used for an earlier start, and keeps the members that were added since; remove it from the configuration; it can be used again after a start without it")
 	}
-	return nil
+	return s.endForcedSessions(cfg)
 }
 
 // forceNewCluster turns the member into a cluster of its own, and creates file, see forcedFile.
@@ -117,10 +120,6 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 	if len(members) > 1 && s.Machine.Members.Origin() == origin {
 		return errors.New("the other members were removed, but the revision could not be raised; " +
 			"run `coordd rebuild --force` before you start this member again")
-	}
-	if len(members) > 1 && sessions.Any(s.Machine.Leases) {
-		cfg.Logger.Warn("--force-new-cluster keeps the sessions, so a lock that was released in lost writes can have two holders: " +
-			"restart the programs that use locks and elections; `coordd rebuild` would end the sessions")
 	}
 	s.Start.Entries = append(s.Start.Entries, entries...)
 	s.Start.HardState = hard
