@@ -170,8 +170,8 @@ type Config struct {
 	ForceNewCluster bool   // whether to turn this member into a cluster without the others, once
 	UnsafeNoFsync   bool   // whether to skip fsync; a power failure then loses acknowledged writes
 
-	// Rebuild is an order to rebuild the cluster, as "coordd rebuild --dry-run" or "coordd doctor" prints it. Give it to
-	// all members. Start then returns when the member has rebuilt or rejoined the cluster. The order acts once.
+	// Rebuild is an order to rebuild the cluster, as [PlanRebuild] returns it, or "coordd rebuild --dry-run" prints it.
+	// Give it to all members. Start then returns when the member has rebuilt or rejoined the cluster. It acts once.
 	Rebuild string
 
 	TakeoverWithout []string // names, ids or peer URLs of lost voters of etcd, for which a takeover does not wait

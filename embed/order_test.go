@@ -11,8 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
 )
@@ -98,9 +96,10 @@ func TestOrderInProgram(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	must.OK(t, os.WriteFile(backup, must.Get(os.ReadFile(dir.Data()))(t), 0o600))
 	put()
-	m := rebuild.Machine{Dir: dir, Network: new(ask.Port), Dial: ask.Dial}
-	m.Host = "an-earlier-container"
-	order := must.Get(rebuild.Rebuild(t.Context(), m, rebuild.Options{Use: backup, DryRun: true}))(t).Order
+	order := must.Get(PlanRebuild(t.Context(), cfg, RebuildOptions{Use: backup}))(t).Order
+	if !strings.HasPrefix(order, "on=default/") {
+		t.Errorf("the order %s depends on the name of the host", order)
+	}
 
 	// A start that waits ends with its context.
 	ctx, cancel := context.WithCancel(t.Context())

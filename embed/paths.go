@@ -47,7 +47,7 @@ func (c *Config) anchored(dir workdir.Dir) *Config {
 		a.Archive.URL = dir.Logical(a.Archive.URL)
 	}
 	// Peer URLs stay as they are, because the ids of members follow from them.
-	if a.PeerDialer == nil && slices.ContainsFunc(a.AdvertisePeerURLs, isRelativeSocket) {
+	if a.PeerDialer == nil && dir != (workdir.Dir{}) && slices.ContainsFunc(a.AdvertisePeerURLs, isRelativeSocket) {
 		a.PeerDialer = peerDialer(dir)
 	}
 	return &a

@@ -1,7 +1,7 @@
 package embed
 
-// This file takes the steps of a start that settle the name, the paths and the addresses, for the CLI. It differs from
-// the start only in that it never waits and changes nothing.
+// This file takes the steps of a start that settle the name, the paths and the addresses, for the CLI and PlanRebuild.
+// It differs from the start only in that it never waits and changes nothing.
 
 import (
 	"context"
@@ -12,8 +12,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/machine"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/transport"
 )
 
 // previewLookUp is the time for which a preview waits for DNS before it guesses. DNS may be down after a disaster.
@@ -65,4 +72,56 @@ func (c *Config) readRegistry(ctx context.Context) error {
 	}
 	c.InitialCluster = strings.Join(members, ",")
 	return nil
+}
+
+// PreviewMachine returns the member in a result of [Config.Preview] as the commands rebuild and rejoin need it.
+func (c *Config) PreviewMachine(ctx context.Context) (rebuild.Machine, error) {
+	m := machine.Of(ctx, c.machineSettings())
+	dialing, err := c.peerDialing()
+	m.Network = &ask.Port{Dialing: dialing}
+	if c.PeerDialer == nil {
+		m.Dial = ask.Dial
+	}
+	return m, err
+}
+
+func (c *Config) machineSettings() machine.Settings {
+	return machine.Settings{
+		Dir:            datadir.Dir{Root: c.Dir, WAL: c.WALDir},
+		Name:           c.Name,
+		PeerURLs:       c.AdvertisePeerURLs,
+		InitialCluster: c.InitialCluster,
+		Join:           c.Join,
+		Expect:         c.Expect,
+		Replica:        c.Replica,
+		LookupHost:     nettimeout.LookupHost,
+	}
+}
+
+// peerDialing returns the way to contact other members with the secret or the certificates of this one.
+func (c *Config) peerDialing() (d peer.Dialing, err error) {
+	d.Dialer = c.PeerDialer
+	// Without a listener, nothing shows whether the members still accept plain connections.
+	d.OnlyTLS = c.onlyTLS() && len(c.ListenPeerURLs)+len(c.PeerListeners) > 0
+	options := transport.TLSOptions{
+		CertFile:           c.PeerTLS.CertFile,
+		KeyFile:            c.PeerTLS.KeyFile,
+		ClientCertFile:     c.PeerTLS.ClientCertFile,
+		ClientKeyFile:      c.PeerTLS.ClientKeyFile,
+		TrustedCAFile:      c.PeerTLS.TrustedCAFile,
+		CRLFile:            c.PeerTLS.CRLFile,
+		ServerName:         c.PeerTLS.ServerName,
+		InsecureSkipVerify: c.PeerTLS.generates(),
+	}
+	if c.hasSecret() {
+		source, err := c.secretSource(zap.NewNop())
+		if err != nil {
+			return d, err
+		}
+		options.Issuer = &secret.Dialer{Source: source, Port: secret.PeerPort}
+	}
+	if d.ClientTLS, err = options.Client(); err != nil {
+		return d, fmt.Errorf("cannot use the member's peer certificates: %w", err)
+	}
+	return d, nil
 }

@@ -1,5 +1,5 @@
-// Package machine turns the settings of a member into a [rebuild.Machine]. The commands rebuild and rejoin and a start
-// with an order all use it, so that the plan of the command is that of the start.
+// Package machine turns the settings of a member into a [rebuild.Machine]. The commands rebuild and rejoin,
+// embed.PlanRebuild and a start with an order all use it, so that each plan is that of the start.
 package machine
 
 import (
@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/forming/takeover"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/founding"
 )
@@ -81,6 +82,18 @@ func Of(ctx context.Context, s Settings) rebuild.Machine {
 		m.Addresses = append(m.Addresses, joined[name])
 	}
 	return m
+}
+
+// Rebuild calls [rebuild.Rebuild]. A dry run offers no order for the files of etcd, which a start takes over despite
+// any order.
+func Rebuild(ctx context.Context, m rebuild.Machine, o rebuild.Options) (*rebuild.Plan, error) {
+	plan, err := rebuild.Rebuild(ctx, m, o)
+	// The rebuild has reported a directory that cannot be listed.
+	if begun, etcd, _ := takeover.Traces(m.Dir); o.DryRun && (begun || etcd) {
+		plan.IgnoresOrders = true
+		plan.Order = ""
+	}
+	return plan, err
 }
 
 // Voters returns the number of voters that the settings show, or 0. A cluster that has grown lists more members in

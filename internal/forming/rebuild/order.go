@@ -5,6 +5,7 @@ package rebuild
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/url"
 	"slices"
 
@@ -38,6 +39,20 @@ func OptionsOf(o *order.Order) (options Options, err error) {
 		options.Target.Position, err = archive.ParsePosition(o.Position)
 	}
 	return options, err
+}
+
+// CheckChoice returns an error if the options choose several states.
+func (o *Options) CheckChoice() error {
+	inArchive := o.Target != archive.Target{}
+	switch {
+	case o.Undo && o.AsCopy:
+		return errors.New("--undo returns to the kept files, and makes no copy: omit --as-copy")
+	case o.Undo && (inArchive || o.Use != ""):
+		return errors.New("--undo chooses the kept files: omit it, or omit --at, --rev, --position and --use")
+	case inArchive && o.Use != "" && o.Use != string(Archive):
+		return errors.New("--at, --rev and --position choose a state of the archive: omit them, or --use")
+	}
+	return nil
 }
 
 // offerOrder adds the order to the plan of a dry run, unless the machine cannot carry it out.

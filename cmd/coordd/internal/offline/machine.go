@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,14 +22,10 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/machine"
 	"github.com/coordd/coordd/internal/forming/rebuild"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/pkg/transport"
 )
 
 const machineHelp = `The command needs the member's settings. With the packages, it finds them in /etc/coordd/coordd.env.
@@ -201,60 +196,17 @@ func (o *machineFlags) warnOfDefaults(w *output.Lines, peerURLs []string) {
 	}
 }
 
-// settingsOf translates the settings of a member.
-func settingsOf(c *embed.Config) machine.Settings {
-	return machine.Settings{
-		Dir:            datadir.Dir{Root: c.Dir, WAL: c.WALDir},
-		Name:           c.Name,
-		PeerURLs:       c.AdvertisePeerURLs,
-		InitialCluster: c.InitialCluster,
-		Join:           c.Join,
-		Expect:         c.Expect,
-		Replica:        c.Replica,
-		LookupHost:     nettimeout.LookupHost,
-	}
-}
-
 // machineOf returns the machine of a member, with its network.
-func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (m rebuild.Machine, err error) {
-	m = machine.Of(ctx, settingsOf(c))
-	m.Dial = ask.Dial
+func (s *Settings) machineOf(ctx context.Context, c *embed.Config) (rebuild.Machine, error) {
+	m, err := c.PreviewMachine(ctx)
+	if err != nil {
+		return m, exit.With(exit.Arguments, err)
+	}
 	if s.PeerNetwork != nil {
 		m.Network = s.PeerNetwork
 		m.Dial = nil
-		return m, nil
 	}
-	m.Network, err = peerPort(c)
-	return m, err
-}
-
-// peerPort returns a network that contacts other members with the secret or the certificates of this one.
-func peerPort(c *embed.Config) (_ *ask.Port, err error) {
-	port := new(ask.Port)
-	options := transport.TLSOptions{
-		CertFile:           c.PeerTLS.CertFile,
-		KeyFile:            c.PeerTLS.KeyFile,
-		ClientCertFile:     c.PeerTLS.ClientCertFile,
-		ClientKeyFile:      c.PeerTLS.ClientKeyFile,
-		TrustedCAFile:      c.PeerTLS.TrustedCAFile,
-		CRLFile:            c.PeerTLS.CRLFile,
-		ServerName:         c.PeerTLS.ServerName,
-		InsecureSkipVerify: c.PeerTLS.Auto && c.PeerTLS.CertFile == "",
-	}
-	if c.SecretFile != "" {
-		source, err := secret.Open(c.SecretFile, nil)
-		if err != nil {
-			return nil, exit.With(exit.Arguments, err)
-		}
-		options.Issuer = &secret.Dialer{Source: source, Port: secret.PeerPort}
-		port.Dialing.OnlyTLS = len(c.ListenPeerURLs) > 0 && !slices.ContainsFunc(c.ListenPeerURLs, func(u string) bool {
-			return strings.HasPrefix(u, "http:") || strings.HasPrefix(u, "unix:")
-		})
-	}
-	if port.Dialing.ClientTLS, err = options.Client(); err != nil {
-		return nil, exit.Errorf(exit.Arguments, "cannot use the member's peer certificates: %w", err)
-	}
-	return port, nil
+	return m, nil
 }
 
 // showStages returns a function that names each stage that takes long, also without a terminal, and shows its progress

@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/internal/forming/machine"
 	"github.com/coordd/coordd/internal/forming/rebuild"
-	"github.com/coordd/coordd/internal/forming/takeover"
 )
 
 const rebuildHelp = `Makes a new cluster of one member from the best data: after a lost quorum, lost disks or damage on most
@@ -129,14 +129,11 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 		return exit.Errorf(exit.Arguments, "--rev must be greater than 0")
 	case cmd.Flags().Changed("voters") && r.Voters <= 0:
 		return exit.Errorf(exit.Arguments, "--voters must be greater than 0")
-	case r.Undo && r.AsCopy:
-		return exit.Errorf(exit.Arguments, "--undo returns to the kept files, and makes no copy: omit --as-copy")
-	case r.Undo && (r.Target != archive.Target{} || r.Use != ""):
-		return exit.Errorf(exit.Arguments, "--undo chooses the kept files: omit it, or omit --at, --rev, --position and --use")
-	case r.Target != archive.Target{} && r.Use != "" && r.Use != string(rebuild.Archive):
-		return exit.Errorf(exit.Arguments, "--at, --rev and --position choose a state of the archive: omit them, or --use")
 	}
-	r.Voters = cmp.Or(r.Voters, settingsOf(c).Voters())
+	if err := r.CheckChoice(); err != nil {
+		return exit.With(exit.Arguments, err)
+	}
+	r.Voters = cmp.Or(r.Voters, machine.Settings{Join: c.Join, Expect: c.Expect}.Voters())
 	sameBackups := o.lacksSettings || sameArchive(url, c.Archive.URL) && sameDir(r.BackupDir, c.Backup.Dir)
 	o.unlikeStart = !sameBackups || cmd.Flags().Changed("voters")
 	if r.From, err = o.from.parse(cmd); err != nil {
@@ -211,13 +208,9 @@ func (o *rebuildFlags) run(cmd *cobra.Command, args []string, s *Settings) error
 		}
 		return o.confirm(cmd, "Rebuild the cluster on this machine?")
 	}
-	plan, err := rebuild.Rebuild(cmd.Context(), m, o.options)
+	plan, err := machine.Rebuild(cmd.Context(), m, o.options)
 	pause()
-	// The rebuild has reported a directory that cannot be listed.
-	if begun, etcd, _ := takeover.Traces(m.Dir); o.dryRun && (begun || etcd) {
-		plan.IgnoresOrders = true
-	}
-	if o.unlikeStart || plan.IgnoresOrders {
+	if o.unlikeStart {
 		plan.Order = ""
 	}
 	warnOfClockInSources(cmd, plan) // a refusal and a dry run ask no question
