@@ -10,7 +10,6 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/member"
@@ -40,9 +39,6 @@ type New struct {
 	// ClockSetsLevel gives the data the lowest format level that has Clock. That suits etcd's data, and a stored seed
 	// may demand it. Other data would lose their quotas, the isolation of leases, and their credentials.
 	ClockSetsLevel bool
-	// Seed, if it is set, names the data of Fill and the three fields above. [Dir.Restore] then ignores the ids, and
-	// creates no WAL. At its start, the member founds a cluster with those in its --join that have the same Seed.
-	Seed string
 }
 
 // Founder returns the description of a founding member of a cluster. All founders must be created
@@ -157,26 +153,11 @@ func (d Dir) createData(n New, o apply.Options) error {
 	if err := n.setClock(data); err != nil {
 		return errors.Join(err, data.Close())
 	}
-	if n.Seed != "" { // the start of the member selects the clock again
-		seed := restored.Seed{
-			Name:      n.Seed,
-			Successor: n.Successor,
-			Clock:     string(n.Clock),
-			KeepLevel: n.Clock != "" && !n.ClockSetsLevel,
-		}
-		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), layout.Seed), seed)); err != nil {
-			return err
-		}
-		return d.Install(temp)
-	}
 	var urls []string
 	for _, m := range n.Members {
 		urls = append(urls, m.PeerURLs...)
 	}
-	recovered, err := restored.TakeRecoveryMark(d.Member())
-	if err == nil {
-		err = splitbrain.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls, recovered)
-	}
+	err = splitbrain.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls, false)
 	// A copy leaves no read replica of its source behind.
 	begun, _ := splitbrain.Recall(d.fs(), d.Member()) // Begin has just written the record
 	if err == nil && n.Successor && !begun.Lineage().IsCopy {

@@ -59,7 +59,7 @@ func (d Dir) fs() vfs.FS {
 }
 
 // Make creates the directories of a member, unless they exist, and makes their names durable. It
-// refuses a data directory in which Restore or Replace was interrupted, and one whose disk is not mounted.
+// refuses a data directory in which Restore was interrupted, and one whose disk is not mounted.
 func (d Dir) Make() error {
 	if err := d.checkMounts(); err != nil {
 		return err
@@ -99,7 +99,8 @@ func (d Dir) checkComplete() error {
 		return fmt.Errorf("`coordd rebuild` or `coordd rejoin` has not finished in data directory %s: "+
 			"if it was interrupted, repeat that command", d.Root)
 	case layout.MayExist(d.Old()) && d.interrupted():
-		return fmt.Errorf("a recovery of data directory %s was interrupted: repeat it, or rename %s to %s to return to the old files", d.Root, d.Old(), layout.Member)
+		return fmt.Errorf("a recovery of data directory %s was interrupted: rename %s to %s to return to the old files",
+			d.Root, d.Old(), layout.Member)
 	case layout.MayExist(d.Old()):
 		return fmt.Errorf("data directory %s has only outdated files, which a recovery has kept in %s; the newer ones were deleted since: move the old files away, or rename them to %s if you need that data",
 			d.Root, d.Old(), layout.Member)
@@ -109,7 +110,7 @@ func (d Dir) checkComplete() error {
 	return nil
 }
 
-// interrupted reports whether there is a member that Restore or Replace has not completed. They keep its
+// interrupted reports whether there is a member that Restore has not completed. Restore keeps its
 // directory until the last step.
 func (d Dir) interrupted() bool { return layout.MayExist(filepath.Join(d.Root, layout.NewMember)) }
 
@@ -191,9 +192,6 @@ type inUse string
 func (root inUse) Error() string {
 	return fmt.Sprintf("data directory %s is in use by another process or node; stop it, or choose another Config.Dir (--data-dir)", string(root))
 }
-
-// LockedDir returns the path, for commands that give other advice.
-func (root inUse) LockedDir() string { return string(root) }
 
 func (inUse) Unwrap() error { return vfs.ErrLocked }
 

@@ -63,7 +63,7 @@ func TestMissingMount(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := datadir.Dir{Root: missing + "/old"}
-	for _, err := range []error{old.Make(), old.Replace(nil, datadir.Options{})} {
+	for _, err := range []error{old.Make(), old.RestoreWith(nil, datadir.Options{})} {
 		if err == nil || !strings.Contains(err.Error(), "line 5 of /etc/fstab") {
 			t.Errorf("an old copy: %v", err)
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/scratch"
-	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -30,53 +29,13 @@ func (d Dir) RestoreWith(describe func(dir string) (New, error), o Options) erro
 	if err := errors.Join(d.checkMounts(), d.checkEmpty()); err != nil {
 		return err
 	}
-	return d.createAside(describe, o, func() error { return nil })
+	return d.createAside(describe, o)
 }
 
-// Replace is like RestoreWith, but the new member takes the place of a stopped one. The caller has the
-// lock of that member. Its files are moved to the directory Old, which must not exist. If it has needed a secret,
-// the new member does, too.
-//
-// After an error, the old member is unchanged. After a crash, either the old or the new member is
-// complete, or Make refuses the data directory until [Dir.Undo] is called.
-func (d Dir) Replace(describe func(dir string) (New, error), o Options) error {
-	if err := d.checkMounts(); err != nil {
-		return err
-	}
-	if d.WAL != "" {
-		return fmt.Errorf("cannot replace the member in %s, because its WAL is in %s; choose new directories for both", d.Root, d.WAL)
-	}
-	if layout.MayExist(d.Old()) {
-		return fmt.Errorf("%s has the files of an earlier member; move it to another place", d.Old())
-	}
-	withMarkers := func(dir string) (New, error) {
-		if err := layout.Recover.Carry(d.Member(), dir); err != nil {
-			return New{}, fmt.Errorf("cannot create the data directory: %w", err)
-		}
-		return describe(dir)
-	}
-	return d.createAside(withMarkers, o, func() error { return d.fs().Rename(d.Member(), d.Old()) })
-}
-
-// Old returns the directory to which Replace moves the files of the old member.
+// Old returns the directory in which `coordd recover` of release 0.9.0 or earlier has kept the files of the old member.
 func (d Dir) Old() string { return filepath.Join(d.Root, layout.OldMember) }
 
-// Undo returns to the old member if a crash has interrupted Replace. It refuses if Replace was complete and
-// somebody has deleted the new member since. Then the old data is outdated.
-func (d Dir) Undo() error {
-	if layout.MayExist(d.Member()) || !layout.MayExist(d.Old()) {
-		return nil
-	}
-	if !d.interrupted() {
-		return d.checkComplete()
-	}
-	if err := os.Rename(d.Old(), d.Member()); err != nil {
-		return fmt.Errorf("cannot return to the old files: %w", err)
-	}
-	return vfs.OS().SyncDir(d.Root)
-}
-
-// Clean deletes what an interrupted Restore or Replace has left beside a complete member, whose lock the
+// Clean deletes what an interrupted Restore has left beside a complete member, whose lock the
 // caller has. It can be as large as the data file.
 func (d Dir) Clean() error {
 	if !layout.MayExist(d.Member()) || !d.interrupted() {
@@ -98,8 +57,8 @@ func (d Dir) Clean() error {
 }
 
 // createAside creates a member in member.new, and renames this directory when everything is complete and
-// durable. Directly before that, it calls makeRoom.
-func (d Dir) createAside(describe func(dir string) (New, error), o Options, makeRoom func() error) (err error) {
+// durable.
+func (d Dir) createAside(describe func(dir string) (New, error), o Options) (err error) {
 	temp := d
 	temp.incomplete = true
 	made := slices.Concat(missing(vfs.OS(), d.Root), missing(vfs.OS(), cmp.Or(d.WAL, d.Root)))
@@ -121,9 +80,6 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options, make
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	forget := scratch.Track(temp.Member())
 	defer forget()
-	if _, err := restored.TakeRecoveryMark(temp.Member()); err != nil {
-		return fmt.Errorf("cannot delete what an earlier attempt has left: %w", err)
-	}
 	n, err := describe(temp.Member())
 	if err == nil {
 		err = temp.restore(n, o)
@@ -131,13 +87,9 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options, make
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(temp.Member()))
 	}
-	// The member is complete. From here on, Undo needs its files as the evidence of an interruption.
 	forget()
-	if err = makeRoom(); err == nil {
-		err = d.fs().Rename(temp.Member(), d.Member())
-	}
-	if err != nil {
-		return fmt.Errorf("cannot complete the data directory: %w", errors.Join(err, d.Undo(), os.RemoveAll(temp.Member()), removeAll(d.WAL)))
+	if err := d.fs().Rename(temp.Member(), d.Member()); err != nil {
+		return fmt.Errorf("cannot complete the data directory: %w", errors.Join(err, os.RemoveAll(temp.Member()), removeAll(d.WAL)))
 	}
 	return vfs.OS().SyncDir(d.Root)
 }
@@ -154,7 +106,7 @@ func (d Dir) restore(n New, o Options) error {
 	if err := d.Make(); err != nil {
 		return err
 	}
-	if err := d.createData(n, o.Data); err != nil || n.Seed != "" {
+	if err := d.createData(n, o.Data); err != nil {
 		return err
 	}
 	log, err := d.createWAL(n, o.WAL)

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/lease"
@@ -280,82 +281,23 @@ func TestForeignDirectory(t *testing.T) {
 	}
 }
 
-// An error at any step of Replace leaves the old member, and Replace can be called again.
-func TestReplaceCutShort(t *testing.T) {
-	testlong.Skip(t)
-	from := source(t)
-	d := datadir.Dir{Root: t.TempDir()}
-	if err := d.Restore(founder(t, "a", from), datadir.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	describe := func(string) (datadir.New, error) { return founder(t, "b", from), nil }
-	for after := range 40 {
-		plan := new(simfs.Plan)
-		hits := plan.Add(simfs.Fault{Op: simfs.OpCreate | simfs.OpWrite | simfs.OpSync | simfs.OpSyncDir | simfs.OpRename | simfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
-		d.FS = simfs.WithFaults(vfs.OS(), plan)
-		err := d.Replace(describe, datadir.Options{})
-		if hits() == 0 {
-			if after < 3 || err != nil || memberIn(t, d.Member()) != founder(t, "b", from).Self || memberIn(t, d.Old()) != founder(t, "a", from).Self {
-				t.Errorf("%d operations: %v", after, err)
-			}
-			return
+// Up to release 0.9.0, coordd recover renamed the old member, and then the new one. A member must not start empty
+// beside the old files, neither after a crash between those steps, nor if somebody has deleted the new member.
+func TestOldFilesOfRecover(t *testing.T) {
+	for want, dirs := range map[string][]string{
+		"was interrupted: rename": {"member.old", "member.new"},
+		"only outdated files":     {"member.old"},
+	} {
+		d := datadir.Dir{Root: t.TempDir()}
+		for _, name := range dirs {
+			must.OK(t, os.Mkdir(filepath.Join(d.Root, name), 0o700))
 		}
-		if !errors.Is(err, syscall.ENOSPC) || memberIn(t, d.Member()) != founder(t, "a", from).Self {
-			t.Fatalf("after %d operations: %v", after, err)
+		if err := d.Make(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", dirs, err, want)
 		}
-	}
-}
-
-// memberIn returns the id of the member whose files are in dir.
-func memberIn(t *testing.T, dir string) member.ID {
-	t.Helper()
-	rec, err := wal.Read(vfs.OS(), filepath.Join(dir, "wal"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return member.ID(rec.Meta.MemberID)
-}
-
-// If the new member was deleted after a complete Replace, nothing returns to the outdated files of the old
-// one by itself.
-func TestOldFilesStayOld(t *testing.T) {
-	from := source(t)
-	d := datadir.Dir{Root: t.TempDir()}
-	if err := d.Restore(founder(t, "a", from), datadir.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	replace := func(string) (datadir.New, error) { return founder(t, "b", from), nil }
-	if err := errors.Join(d.Replace(replace, datadir.Options{}), os.RemoveAll(d.Member())); err != nil {
-		t.Fatal(err)
-	}
-	for what, err := range map[string]error{"Undo": d.Undo(), "Make": d.Make()} {
-		if err == nil || !strings.Contains(err.Error(), "outdated") {
-			t.Errorf("%s: %v", what, err)
+		must.OK(t, os.Rename(d.Old(), d.Member()), d.Make(), d.Clean())
+		if _, err := os.Stat(d.Member() + ".new"); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("%s: the incomplete member is left: %v", dirs, err)
 		}
-	}
-	if _, err := os.Stat(d.Member()); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("there is a member again: %v", err)
-	}
-}
-
-// After a crash between the two renames of Replace, a server refuses the data directory, and Undo returns
-// to the old member.
-func TestReplaceAfterCrash(t *testing.T) {
-	from := source(t)
-	d := datadir.Dir{Root: t.TempDir()}
-	if err := d.Restore(founder(t, "a", from), datadir.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(os.Rename(d.Member(), d.Old()), os.Mkdir(d.Member()+".new", 0o700)); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Make(); err == nil || !strings.Contains(err.Error(), "was interrupted: repeat it") {
-		t.Error(err)
-	}
-	if err := errors.Join(d.Undo(), d.Undo(), d.Make()); err != nil {
-		t.Error(err)
-	}
-	if got, want := memberIn(t, d.Member()), founder(t, "a", from).Self; got != want {
-		t.Errorf("the member is %s, want %s", got, want)
 	}
 }

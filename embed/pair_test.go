@@ -38,8 +38,8 @@ func TestWALOfAnotherDirectory(t *testing.T) {
 	for i, own := range dirs {
 		mixed := datadir.Dir{Root: own.Root, WAL: dirs[(i+1)%len(dirs)].WAL}
 		_, _, checked := mixed.CheckWAL()
-		_, _, recovered := (&recovery.Recovery{From: []datadir.Dir{mixed}, To: datadir.Dir{Root: t.TempDir()}, Force: true}).Run(t.Context())
-		for _, err := range []error{start(mixed), checked, recovered} {
+		_, exported := recovery.Export(t.Context(), []datadir.Dir{mixed}, filepath.Join(t.TempDir(), "db"))
+		for _, err := range []error{start(mixed), checked, exported} {
 			if err == nil || !strings.Contains(err.Error(), "use the --wal-dir") {
 				t.Errorf("directory %d with another WAL: %v", i, err)
 			}

@@ -25,10 +25,6 @@ type Report struct {
 	Voters, Absent []*member.Member
 	// AbsentLearners are the learners and replicas whose data was not given. They may have what the absent voters had.
 	AbsentLearners []*member.Member
-	// Elsewhere is set if a Recovery has given the new member an address that no old member had.
-	Elsewhere bool
-	// FromReplica is set if the member of a Recovery takes the place of a replica.
-	FromReplica bool
 	// Warnings name what else of the data of etcd is missing.
 	Warnings []string
 }
@@ -46,9 +42,7 @@ type data struct {
 	newest *source
 	path   string
 	// members are the members of the old cluster.
-	members []*member.Member
-	// origin is the origin of the old cluster, or 0 for etcd.
-	origin   uint64
+	members  []*member.Member
 	revision int64
 	// wrong is the reason why the data are known to be wrong, or nil.
 	wrong error
@@ -105,12 +99,3 @@ func votersOf(members []*member.Member) []*member.Member {
 
 // move renames the file.
 func (d *data) move(to string) error { return os.Rename(d.path, to) }
-
-// find returns the member of the old cluster with this id, or nil.
-func (d *data) find(id member.ID) *member.Member {
-	i := slices.IndexFunc(d.members, func(m *member.Member) bool { return m.ID == id })
-	if i < 0 {
-		return nil
-	}
-	return d.members[i]
-}

@@ -1,11 +1,11 @@
-// Package recovery implements disaster recovery after a loss of quorum: it turns the data of stopped members, of coordd
-// or of etcd, into the data of a new cluster.
+// Package recovery reads the data of stopped members, and combines them into one data file: those of etcd for an import
+// or a takeover, and those of coordd for a return to etcd.
 //
 // This package is not a supported API: programs should use client or embed.
 //
 // # What is lost
 //
-// A member has its data file, and a WAL with the entries after it. [Import] and [Recovery] apply all these
+// A member has its data file, and a WAL with the entries after it. [Import] and [Export] apply all these
 // entries with the state machine of package apply, so the result has everything that the member has ever
 // acknowledged. The entries of etcd have the outcomes that they have there, see package etcdrules.
 //

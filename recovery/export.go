@@ -16,7 +16,7 @@ func Export(ctx context.Context, from []datadir.Dir, path string) (r Report, err
 	if len(from) == 0 {
 		return r, errors.New("name the data directory of at least one member")
 	}
-	open := func(d datadir.Dir) (*source, error) { return openOwn(ctx, d, datadir.Dir.LockToRead) }
+	open := func(d datadir.Dir) (*source, error) { return openOwn(ctx, d) }
 	err = with(from, open, func(members []*source) error {
 		data, err := build(ctx, members, filepath.Dir(path))
 		if err != nil {

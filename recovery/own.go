@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -16,8 +15,8 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
-// openOwn opens the data directory of a stopped member of coordd, with the given lock. It changes nothing.
-func openOwn(ctx context.Context, d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *source, err error) {
+// openOwn opens the data directory of a stopped member of coordd. It changes nothing.
+func openOwn(ctx context.Context, d datadir.Dir) (_ *source, err error) {
 	if !wal.Exists(vfs.OS(), d.WALDir()) {
 		return nil, errNoWAL(d)
 	}
@@ -27,7 +26,7 @@ func openOwn(ctx context.Context, d datadir.Dir, lock func(datadir.Dir) (io.Clos
 			err = errors.Join(err, s.close())
 		}
 	}()
-	if s.lock, err = lock(d); err != nil {
+	if s.lock, err = d.LockToRead(); err != nil {
 		return nil, err
 	}
 	if err := d.CheckPair(); err != nil {

@@ -34,12 +34,11 @@ func TestReadOnlyMount(t *testing.T) {
 			t.Fatalf("the mount is not read-only: %v", err)
 		}
 	}
-	to := datadir.Dir{Root: t.TempDir()}
-	r, _, err := (&Recovery{To: to, From: []datadir.Dir{used, copied}, Force: true}).Run(t.Context())
+	path, r, err := export(t, used, copied)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.From != used.Root || !strings.Contains(row(t, to), "precious") {
+	if r.From != used.Root || !strings.Contains(row(t, path), "precious") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -44,6 +45,24 @@ type source struct {
 	lock io.Closer
 	// etcd is nil for a member of coordd.
 	etcd *Etcd
+}
+
+// with opens the data directories, calls do, and closes them.
+func with(dirs []datadir.Dir, open func(datadir.Dir) (*source, error), do func([]*source) error) (err error) {
+	var members []*source
+	defer func() {
+		for _, m := range members {
+			err = errors.Join(err, m.close())
+		}
+	}()
+	for _, d := range dirs {
+		m, err := open(d)
+		if err != nil {
+			return err
+		}
+		members = append(members, m)
+	}
+	return do(members)
 }
 
 // setEntries sets the entries of the WAL, and the position of the last one.
@@ -138,7 +157,6 @@ func (s *source) write(ctx context.Context, d *data) error {
 	}
 	err = replay(ctx, m, s.entries)
 	d.members = m.Members.Members()
-	d.origin = m.Members.Origin()
 	d.revision = m.KV.Revision()
 	if _, diverged := m.Alarms.Diverged(uint64(s.id)); diverged {
 		d.wrong = fmt.Errorf("the data in %s differ from those of the other members (alarm CORRUPT for member %s)",

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/recovery"
 )
 
 // archivesTo gives all members the archive in dir.
@@ -45,10 +45,8 @@ func TestRecoveryAfterRestoreInTheArchive(t *testing.T) {
 	t.Parallel()
 	type step func(old, restored *cluster)
 	start := func(c *cluster) { c.ready(c.start(0)) }
-	recoverOld := func(r recovery.Recovery, old *cluster) {
-		r.To, r.Force = old.cfgs[0].dir(), true
-		_, _, err := r.Run(old.t.Context())
-		must.OK(old.t, err)
+	recoverOld := func(o rebuild.Options, old *cluster) {
+		must.OK(old.t, old.rebuild(0, o))
 		start(old)
 	}
 	var (
@@ -68,9 +66,9 @@ func TestRecoveryAfterRestoreInTheArchive(t *testing.T) {
 			start(restored)
 		}
 
-		recovered step = func(old, _ *cluster) { recoverOld(recovery.Recovery{}, old) }
-		insteadOf step = func(old, restored *cluster) {
-			recoverOld(recovery.Recovery{InsteadOf: restored.cfgs[0].dir()}, old)
+		recovered step = func(old, _ *cluster) { recoverOld(rebuild.Options{}, old) }
+		chosen    step = func(old, _ *cluster) {
+			recoverOld(rebuild.Options{Use: old.cfgs[0].dir().Root}, old)
 		}
 		forced step = func(old, _ *cluster) {
 			old.cfgs[0].ForceNewCluster = true
@@ -80,7 +78,7 @@ func TestRecoveryAfterRestoreInTheArchive(t *testing.T) {
 		grown step = func(old, _ *cluster) {
 			with := old.cfgs[0].Archive
 			old.cfgs[0].Archive = ArchiveConfig{}
-			recoverOld(recovery.Recovery{}, old)
+			recoverOld(rebuild.Options{}, old)
 			old.wipe(1)
 			cfg := &old.cfgs[1]
 			cfg.Archive, cfg.NewCluster = with, false
@@ -103,13 +101,13 @@ func TestRecoveryAfterRestoreInTheArchive(t *testing.T) {
 		first, second step
 		diverged      bool
 	}{
-		"recover":                        {written, recovered, true},
+		"rebuild":                        {written, recovered, true},
 		"force":                          {written, forced, true},
 		"a write before the first log":   {writtenBeforeArchiving, recovered, true},
 		"a joined member archives":       {written, grown, true},
 		"no writes":                      {idle, recovered, false},
 		"no writes, and a joined member": {idle, grown, false},
-		"instead of the restore":         {written, insteadOf, false},
+		"a chosen source":                {written, chosen, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

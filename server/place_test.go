@@ -17,13 +17,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -296,10 +298,9 @@ func TestOnlyCopyOfWritesIsKept(t *testing.T) {
 // successors returns the ways to make the first member a cluster of its own. Each begins while the member runs.
 func successors() map[string]func(c *cluster, stop func()) error {
 	return map[string]func(c *cluster, stop func()) error{
-		"recover": func(c *cluster, stop func()) error {
+		"rebuild": func(c *cluster, stop func()) error {
 			stop()
-			_, _, err := (&recovery.Recovery{To: c.cfgs[0].dir(), Force: true}).Run(c.t.Context())
-			return err
+			return c.rebuild(0, rebuild.Options{})
 		},
 		"force": func(c *cluster, stop func()) error {
 			stop()
@@ -312,6 +313,20 @@ func successors() map[string]func(c *cluster, stop func()) error {
 			return c.restore(0, file, "m1="+c.cfgs[0].PeerURLs[0])
 		},
 	}
+}
+
+// rebuild makes a cluster of the stopped member i. The rebuild reaches no other member, and overrides all refusals.
+func (c *cluster) rebuild(i int, o rebuild.Options) error {
+	o.Force = true
+	_, err := rebuild.Rebuild(c.t.Context(), rebuild.Machine{
+		Dir:      c.cfgs[i].dir(),
+		Name:     c.cfgs[i].Name,
+		PeerURLs: c.cfgs[i].PeerURLs,
+		Network: probecases.Running(func(context.Context, string) (*peerpb.InfoResponse, error) {
+			return nil, errors.New("down")
+		}),
+	}, o)
+	return err
 }
 
 func (c *cluster) backup() (file string) {
@@ -401,7 +416,7 @@ func TestAlarmWhileBothServe(t *testing.T) {
 		c := newCluster(t, 3).run()
 		c.write(0, "old")
 		elsewhere := c.another(1)
-		if err := errors.Join(elsewhere.restore(0, c.backup(), elsewhere.cfgs[0].InitialCluster), successors()["recover"](c, func() { c.stop(0) })); err != nil {
+		if err := errors.Join(elsewhere.restore(0, c.backup(), elsewhere.cfgs[0].InitialCluster), successors()["rebuild"](c, func() { c.stop(0) })); err != nil {
 			t.Fatal(err)
 		}
 		elsewhere.run()
@@ -480,7 +495,7 @@ func TestChangedAddresses(t *testing.T) {
 	})
 }
 
-// Two operators recover the same cluster on two of its machines.
+// Two operators rebuild the same cluster on two of its machines.
 func TestSecondSuccessorIsQuarantined(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
@@ -488,7 +503,7 @@ func TestSecondSuccessorIsQuarantined(t *testing.T) {
 		c.run().write(0, "old")
 		c.stopAll()
 		for i := range 2 {
-			if _, _, err := (&recovery.Recovery{To: c.cfgs[i].dir(), Force: true}).Run(t.Context()); err != nil {
+			if err := c.rebuild(i, rebuild.Options{}); err != nil {
 				t.Fatal(err)
 			}
 			c.cfgs[i].InitialCluster = c.cfgs[i].Name + "=" + c.cfgs[i].PeerURLs[0]

@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -26,9 +25,6 @@ type Restoring struct {
 	PeerURLs []string // URLs of the member for the other members
 	Cluster  string   // all members of the new cluster, in the form of --initial-cluster
 	Token    string   // distinguishes clusters with equal URLs
-	// Join is for a member that finds the other founders at its start, by --join and --expect. The four fields above
-	// are then ignored, and the result has no ids. See [datadir.New].Seed.
-	Join bool
 	// AsCopy makes a cluster for staging or tests, which runs beside that of the snapshot and does not replace it.
 	AsCopy bool
 
@@ -58,7 +54,7 @@ func Restore(ctx context.Context, r Restoring) (_ datadir.New, err error) {
 	if err != nil {
 		return datadir.New{}, err
 	}
-	n, err := r.Founder(fmt.Sprintf("%x", sum))
+	n, err := r.founder(fmt.Sprintf("%x", sum))
 	if err != nil {
 		return datadir.New{}, err
 	}
@@ -69,29 +65,14 @@ func Restore(ctx context.Context, r Restoring) (_ datadir.New, err error) {
 	return n, r.Dir.Restore(n, datadir.Options{})
 }
 
-// Founder returns the description of the new member, without its Fill. data identifies the restored state.
+// founder returns the description of the new member, without its Fill. data identifies the restored state.
 //
 // The ids differ from those of the old cluster, even if the URLs and the token are the same. So members of
 // one cluster that still run do not take part in the other. Founders also get different ids unless they
-// agree about the data, the revisions and AsCopy. The words in the seed and the token decide stored ids, so they never
-// change.
-func (r Restoring) Founder(data string) (datadir.New, error) {
+// agree about the data, the revisions and AsCopy. The words in the token decide stored ids, so they never change.
+func (r Restoring) founder(data string) (datadir.New, error) {
 	if r.AsCopy {
 		data += " with --as-copy"
-	}
-	if r.Join {
-		seed := restored.SeedPrefix + data
-		if r.KeepRevisions {
-			seed += " with --keep-revisions"
-		}
-		if r.Clock != "" {
-			seed += fmt.Sprintf(" with --revision-clock %s --keep-format-level=true", r.Clock)
-		}
-		return datadir.New{
-			Seed:      seed,
-			Successor: !r.KeepRevisions,
-			Clock:     r.Clock,
-		}, nil
 	}
 	token := fmt.Sprintf("%s/%s/%t%s", r.Token, data, r.KeepRevisions, r.Clock)
 	if r.Clock != "" {

@@ -20,11 +20,9 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/local"
 	"github.com/coordd/coordd/cmd/coordd/internal/offline"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/snapshot"
 )
 
 // passedFlags are the flags of a member that coordd cluster passes to all its members. The others would differ between
@@ -228,11 +226,12 @@ func newClusterRestore(dir *string) *cobra.Command {
 		if err != nil {
 			return "", err
 		}
-		var state replay.State
-		r, err := running.Restore(ctx, func(d datadir.Dir) (err error) {
-			_, state, err = replay.Restore(ctx, a, plan, snapshot.Restoring{Dir: d, Join: true}, replay.Options{})
+		var text string
+		err = from.Build(c, a, plan, running.Dir, func(path string, state replay.State) error {
+			r, err := running.Restore(ctx, path)
+			text = fmt.Sprintf("Restored %v. %s", offline.NewReplayed(state), r.Text)
 			return err
 		})
-		return fmt.Sprintf("Restored %v. %s", offline.NewReplayed(state), r.Text), err
+		return text, err
 	})
 }

@@ -24,7 +24,7 @@ var tasks = []struct{ label, title, commands string }{
 	{"access", "Control access:", "secret credentials tenant user role auth quota"},
 	{"maintain", "Maintain a cluster:", "member move-leader alarm compaction defrag downgrade"},
 	{"back up", "Back up:", "snapshot backup dump load revert"},
-	{"repair", "Repair or restore a cluster (start with doctor):", "rebuild rejoin overrule remove-damaged recover"},
+	{"repair", "Repair or restore a cluster (start with doctor):", "rebuild rejoin overrule remove-damaged"},
 	{"migrate", "Move from etcd or another cluster:", "import abort-takeover migrate make-mirror"},
 	{"about", "About this program:", aboutProgram},
 }

@@ -61,7 +61,7 @@ func commands(s *settings) []*cobra.Command {
 	secrets.AddCommand(newSecretStatus(s))
 	for _, c := range []*cobra.Command{
 		backup, secrets, offline.NewHashKV(files), offline.NewMigrate(files), newCheck(s),
-		offline.NewImport(files), offline.NewRecover(files), offline.NewOverrule(files), offline.NewAbortTakeover(files),
+		offline.NewImport(files), offline.NewOverrule(files), offline.NewAbortTakeover(files),
 		offline.NewRemoveDamaged(files), offline.NewRebuild(files),
 	} {
 		s.registerOutput(c.PersistentFlags())

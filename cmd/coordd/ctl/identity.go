@@ -26,7 +26,7 @@ func (s *settings) overruled(f *pflag.FlagSet) (names []string) {
 	}
 	logins := []string{"credentials", "cert", "user", "auth-jwt-token"}
 	switch {
-	case f.Lookup("credentials") == nil: // the command does not log in, but may need the secret, as recover does
+	case f.Lookup("credentials") == nil: // the command does not log in, but may need the secret, as rebuild does
 		return nil
 	case typed("credentials"):
 		names = []string{"secret-file", "cacert", "cert", "key", "auth-jwt-token"}

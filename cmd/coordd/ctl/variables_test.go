@@ -51,7 +51,7 @@ func TestVariablesReachOnlyTheirFlags(t *testing.T) {
 			if own == nil || own.Usage == want.Usage {
 				return
 			}
-			if c.Name() != "recover" && c.Name() != "rebuild" || want.Name != "secret-file" {
+			if c.Name() != "rebuild" || want.Name != "secret-file" {
 				t.Errorf("%s has its own --%s", c.CommandPath(), want.Name)
 				return
 			}

@@ -6,7 +6,7 @@ const (
 	Member = "member"
 	// NewMember is the folder in which a swap creates its files. A rebuild also has one in a separate WAL directory.
 	NewMember = "member.new"
-	// OldMember is the member that coordd recover has replaced.
+	// OldMember is the member that coordd recover has replaced, up to release 0.9.0.
 	OldMember = "member.old"
 	// KeptPrefix begins the dated name of the files that coordd rebuild or coordd rejoin has replaced.
 	KeptPrefix = "member.before-"
@@ -123,12 +123,8 @@ const (
 	Journal = "journal"
 	// JournalWALKept is the name of the journal once the old WAL has moved. A rename needs no room on a full disk.
 	JournalWALKept = Journal + ".wal-kept"
-	// Recovery shows that the data come from coordd recover (internal/forming/restored).
-	Recovery = "recovery"
-	// RecoveredData has the state that coordd recover or coordd import has chosen (recovery).
+	// RecoveredData has the state that coordd import has chosen (recovery).
 	RecoveredData = "recovered.db"
-	// ReplayedData has the state that coordd backup restore has replayed (internal/backup/replay).
-	ReplayedData = "replayed.db"
 )
 
 // DamagedSuffix ends the names of the files that [AutoRejoinStage] has set aside.

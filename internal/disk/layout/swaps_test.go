@@ -23,7 +23,6 @@ import (
 	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testport"
-	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -91,27 +90,15 @@ func (m member) rejoin(t *testing.T) {
 	must.Get(rebuild.Rejoin(t.Context(), m.machine(cluster), rebuild.RejoinOptions{Force: true}))(t)
 }
 
-func (m member) recover(t *testing.T) {
-	_, _, err := (&recovery.Recovery{To: m.dir, Force: true}).Run(t.Context())
-	must.OK(t, err)
-}
-
 // Package boot has this test for the automatic rejoin.
 func TestEachFileMeetsItsFate(t *testing.T) {
 	testlong.Skip(t)
-	for name, c := range map[string]struct {
-		swap layout.Swap
-		run  func(member, *testing.T)
-	}{
-		"recover": {layout.Recover, member.recover},
-		"rebuild": {layout.Rebuild, member.rebuild},
-		"rejoin":  {layout.Rebuild, member.rejoin},
-	} {
+	for name, run := range map[string]func(member, *testing.T){"rebuild": member.rebuild, "rejoin": member.rejoin} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := newMember(t, "")
 			m.run(t)
-			testlayout.CheckSwap(t, m.dir, c.swap, func() { c.run(m, t) })
+			testlayout.CheckSwap(t, m.dir, layout.Rebuild, func() { run(m, t) })
 		})
 	}
 }
@@ -137,19 +124,16 @@ func TestRestoredMemberLeavesOnlyListedFiles(t *testing.T) {
 		defer data.Close()
 		return snapshot.WriteSum(w, data)
 	}))
-	for _, join := range []bool{false, true} {
-		m := newMember(t, t.TempDir())
-		must.Get(snapshot.Restore(t.Context(), snapshot.Restoring{
-			Path:     path,
-			Dir:      m.dir,
-			Name:     m.cfg.Name,
-			PeerURLs: m.cfg.ListenPeerURLs,
-			Cluster:  m.cfg.Name + "=" + m.cfg.ListenPeerURLs[0],
-			Join:     join,
-		}))(t)
-		testlayout.Check(t, m.dir)
-		m.run(t)
-	}
+	m := newMember(t, t.TempDir())
+	must.Get(snapshot.Restore(t.Context(), snapshot.Restoring{
+		Path:     path,
+		Dir:      m.dir,
+		Name:     m.cfg.Name,
+		PeerURLs: m.cfg.ListenPeerURLs,
+		Cluster:  m.cfg.Name + "=" + m.cfg.ListenPeerURLs[0],
+	}))(t)
+	testlayout.Check(t, m.dir)
+	m.run(t)
 }
 
 // counter counts the errors of a test in place of failing it.

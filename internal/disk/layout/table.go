@@ -22,12 +22,8 @@ type Swap int
 
 // The swaps.
 const (
-	// Restore is coordd snapshot restore, backup restore and import, and coordd recover into a new directory. It needs
-	// empty directories. See datadir.Dir.Restore.
+	// Restore is coordd snapshot restore and coordd import. It needs empty directories. See datadir.Dir.Restore.
 	Restore Swap = iota
-	// Recover is coordd recover in the directory of a member. It sets files aside by renaming [Member] to [OldMember],
-	// and refuses a separate WAL directory. See datadir.Dir.Replace.
-	Recover
 	// Rebuild is coordd rebuild and coordd rejoin. It sets files aside by renaming [Member] to a name with [KeptPrefix].
 	// The files of a separate WAL directory move to a folder with that name, and its folders stay. See package
 	// internal/forming/rebuild.
@@ -42,8 +38,8 @@ type Fate int
 
 // The fates. In every case, the new member may create a file with the same name.
 const (
-	// Unlisted is the result for a file without a row. Restore refuses it, AutoRejoin leaves it, and the other swaps
-	// treat it like the folder that has it.
+	// Unlisted is the result for a file without a row. Restore refuses it, AutoRejoin leaves it, and Rebuild
+	// treats it like the folder that has it.
 	Unlisted Fate = iota
 	// Stays means that the file keeps its path.
 	Stays
@@ -71,78 +67,76 @@ var files = []struct {
 	name string
 	fates
 }{
-	// The fates are in the order Restore, Recover, Rebuild, AutoRejoin.
-	{InRoot, Member, fates{Refused, SetAside, SetAside, Stays}},
-	{InRoot, NewMember, fates{Reused, Reused, Deleted, Deleted}},
-	{InRoot, OldMember, fates{Refused, Refused, Stays, Stays}},
-	{InRoot, KeptPrefix + "*", fates{Refused, Stays, Stays, Stays}},
-	{InRoot, Fixtures, fates{Refused, Stays, Stays, Stays}},
-	{InRoot, LostFound, fates{Stays, Stays, Stays, Stays}},
+	// The fates are in the order Restore, Rebuild, AutoRejoin.
+	{InRoot, Member, fates{Refused, SetAside, Stays}},
+	{InRoot, NewMember, fates{Reused, Deleted, Deleted}},
+	{InRoot, OldMember, fates{Refused, Stays, Stays}},
+	{InRoot, KeptPrefix + "*", fates{Refused, Stays, Stays}},
+	{InRoot, Fixtures, fates{Refused, Stays, Stays}},
+	{InRoot, LostFound, fates{Stays, Stays, Stays}},
 
-	{InMember, Snap, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, WAL, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Lock, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Pair, fates{Refused, SetAside, SetAside, SetAside}},
-	{InMember, Standing, fates{Refused, SetAside, SetAside, SetAside}},
-	{InMember, Overrule, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, ChoicePrefix + "*", fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Inviting, fates{Refused, SetAside, SetAside, Deleted}},
-	{InMember, NeedsSecret, fates{Refused, Carried, Carried, Stays}},
-	{InMember, Credentials, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Runs, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Backups, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Backups + ".*.part", fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, EmptyStart, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, ArchiveVolume, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, ArchiveUptime, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Forced, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Restoring, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, AutoRejoinStage, fates{Refused, SetAside, SetAside, Deleted}},
-	{InMember, LastAutoRejoin, fates{Refused, SetAside, SetAside, Deleted}},
-	{InMember, CaughtUp, fates{Refused, SetAside, SetAside, Deleted}},
-	{InMember, Seed, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, FormerReplicas, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Rebuilt, fates{Refused, SetAside, SetAside, Stays}},
-	{InMember, Takeover, fates{Refused, SetAside, SetAside, Stays}},
+	{InMember, Snap, fates{Refused, SetAside, Stays}},
+	{InMember, WAL, fates{Refused, SetAside, Stays}},
+	{InMember, Lock, fates{Refused, SetAside, Stays}},
+	{InMember, Pair, fates{Refused, SetAside, SetAside}},
+	{InMember, Standing, fates{Refused, SetAside, SetAside}},
+	{InMember, Overrule, fates{Refused, SetAside, Stays}},
+	{InMember, ChoicePrefix + "*", fates{Refused, SetAside, Stays}},
+	{InMember, Inviting, fates{Refused, SetAside, Deleted}},
+	{InMember, NeedsSecret, fates{Refused, Carried, Stays}},
+	{InMember, Credentials, fates{Refused, SetAside, Stays}},
+	{InMember, Runs, fates{Refused, SetAside, Stays}},
+	{InMember, Backups, fates{Refused, SetAside, Stays}},
+	{InMember, Backups + ".*.part", fates{Refused, SetAside, Stays}},
+	{InMember, EmptyStart, fates{Refused, SetAside, Stays}},
+	{InMember, ArchiveVolume, fates{Refused, SetAside, Stays}},
+	{InMember, ArchiveUptime, fates{Refused, SetAside, Stays}},
+	{InMember, Forced, fates{Refused, SetAside, Stays}},
+	{InMember, Restoring, fates{Refused, SetAside, Stays}},
+	{InMember, AutoRejoinStage, fates{Refused, SetAside, Deleted}},
+	{InMember, LastAutoRejoin, fates{Refused, SetAside, Deleted}},
+	{InMember, CaughtUp, fates{Refused, SetAside, Deleted}},
+	{InMember, Seed, fates{Refused, SetAside, Stays}},
+	{InMember, FormerReplicas, fates{Refused, SetAside, Stays}},
+	{InMember, Rebuilt, fates{Refused, SetAside, Stays}},
+	{InMember, Takeover, fates{Refused, SetAside, Stays}},
 
-	{InSnap, Data, fates{Refused, SetAside, SetAside, SetAside}},
-	{InSnap, Data + IndexSuffix, fates{Refused, SetAside, SetAside, SetAside}},
-	{InSnap, Data + NewIndexSuffix, fates{Refused, SetAside, SetAside, Stays}},
-	{InSnap, Data + DefragSuffix, fates{Refused, SetAside, SetAside, Stays}},
-	{InSnap, number + SnapshotSuffix, fates{Refused, SetAside, SetAside, SetAside}},
-	{InSnap, number + SnapshotMetaSuffix, fates{Refused, SetAside, SetAside, SetAside}},
-	{InSnap, FoundingData, fates{Refused, SetAside, SetAside, Deleted}},
-	{InSnap, SeedData, fates{Refused, SetAside, SetAside, Stays}},
-	{InSnap, RestoringData, fates{Refused, SetAside, SetAside, Stays}},
-	{InSnap, RebuiltData, fates{Refused, SetAside, SetAside, Stays}},
-	{InSnap, TakeoverData, fates{Refused, SetAside, SetAside, Stays}},
-	{InSnap, ArchiveSpool, fates{Refused, SetAside, SetAside, Stays}},
-	{InSnap, EtcdFiles, fates{Refused, SetAside, SetAside, Stays}},
+	{InSnap, Data, fates{Refused, SetAside, SetAside}},
+	{InSnap, Data + IndexSuffix, fates{Refused, SetAside, SetAside}},
+	{InSnap, Data + NewIndexSuffix, fates{Refused, SetAside, Stays}},
+	{InSnap, Data + DefragSuffix, fates{Refused, SetAside, Stays}},
+	{InSnap, number + SnapshotSuffix, fates{Refused, SetAside, SetAside}},
+	{InSnap, number + SnapshotMetaSuffix, fates{Refused, SetAside, SetAside}},
+	{InSnap, FoundingData, fates{Refused, SetAside, Deleted}},
+	{InSnap, SeedData, fates{Refused, SetAside, Stays}},
+	{InSnap, RestoringData, fates{Refused, SetAside, Stays}},
+	{InSnap, RebuiltData, fates{Refused, SetAside, Stays}},
+	{InSnap, TakeoverData, fates{Refused, SetAside, Stays}},
+	{InSnap, ArchiveSpool, fates{Refused, SetAside, Stays}},
+	{InSnap, EtcdFiles, fates{Refused, SetAside, Stays}},
 	// Package osfile gives these names to a file that Windows replaces. The lock of the directory removes them.
-	{InSnap, Data + ".replaced", fates{Refused, Deleted, SetAside, Deleted}},
-	{InSnap, Data + ".discarded-*", fates{Refused, Deleted, SetAside, Deleted}},
+	{InSnap, Data + ".replaced", fates{Refused, SetAside, Deleted}},
+	{InSnap, Data + ".discarded-*", fates{Refused, SetAside, Deleted}},
 
-	{InWAL, number + SegmentSuffix, fates{Refused, SetAside, SetAside, SetAside}},
-	{InWAL, number + HeldSuffix, fates{Refused, Deleted, SetAside, SetAside}},
-	{InWAL, HeldIndex, fates{Refused, Deleted, SetAside, SetAside}},
-	{InWAL, WALLock, fates{Refused, SetAside, SetAside, Stays}},
-	{InWAL, Pair, fates{Deleted, SetAside, SetAside, SetAside}},
-	{InWAL, Founding, fates{Refused, SetAside, SetAside, SetAside}},
-	{InWAL, LastAutoRejoin, fates{Refused, SetAside, SetAside, Deleted}},
-	{InWAL, EtcdFiles, fates{Refused, SetAside, SetAside, Stays}},
-	{InWAL, EtcdFence, fates{Refused, SetAside, SetAside, Stays}},
+	{InWAL, number + SegmentSuffix, fates{Refused, SetAside, SetAside}},
+	{InWAL, number + HeldSuffix, fates{Refused, SetAside, SetAside}},
+	{InWAL, HeldIndex, fates{Refused, SetAside, SetAside}},
+	{InWAL, WALLock, fates{Refused, SetAside, Stays}},
+	{InWAL, Pair, fates{Deleted, SetAside, SetAside}},
+	{InWAL, Founding, fates{Refused, SetAside, SetAside}},
+	{InWAL, LastAutoRejoin, fates{Refused, SetAside, Deleted}},
+	{InWAL, EtcdFiles, fates{Refused, SetAside, Stays}},
+	{InWAL, EtcdFence, fates{Refused, SetAside, Stays}},
 	// Only a separate WAL directory has these folders.
-	{InWAL, NewMember, fates{Stays, Refused, Deleted, Stays}},
-	{InWAL, KeptPrefix + "*", fates{Refused, Refused, Stays, Stays}},
-	{InWAL, LostFound, fates{Stays, Refused, Stays, Stays}},
+	{InWAL, NewMember, fates{Stays, Deleted, Stays}},
+	{InWAL, KeptPrefix + "*", fates{Refused, Stays, Stays}},
+	{InWAL, LostFound, fates{Stays, Stays, Stays}},
 
 	// An interrupted swap leaves these files. Rebuild first completes a swap that has moved a file.
-	{InNew, Member, fates{Reused, Reused, Deleted, Deleted}},
-	{InNew, Journal, fates{Reused, Reused, Deleted, Deleted}},
-	{InNew, JournalWALKept, fates{Reused, Reused, Deleted, Deleted}},
-	{InNew, Recovery, fates{Deleted, Deleted, Deleted, Deleted}},
-	{InNew, RecoveredData, fates{Reused, Reused, Deleted, Deleted}},
-	{InNew, ReplayedData, fates{Reused, Reused, Deleted, Deleted}},
+	{InNew, Member, fates{Reused, Deleted, Deleted}},
+	{InNew, Journal, fates{Reused, Deleted, Deleted}},
+	{InNew, JournalWALKept, fates{Reused, Deleted, Deleted}},
+	{InNew, RecoveredData, fates{Reused, Deleted, Deleted}},
 }
 
 // Fate returns what the swap does with a file in a folder.

@@ -3,7 +3,7 @@
 // A [Network] reaches a member by its address, so the caller needs neither a cluster nor a
 // peer.Transport. [Port] is the real network. A simulation replaces it as a whole or in parts.
 //
-// Four procedures may give up the data of other members: rebuild, recover, --force-new-cluster and
+// Three procedures may give up the data of other members: rebuild, --force-new-cluster and
 // --backup-restore. All of them learn who is at an address from [Prober.Probe], and differ only in
 // their row in the table of policies, such as [ForRebuild].
 // Package lineage then says how a member's cluster is related to theirs.

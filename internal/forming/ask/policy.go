@@ -31,9 +31,6 @@ var (
 	// a damaged member, and a quarantined member shows that the cluster was replaced.
 	ForRebuild = policy{Gone, Doubt, Gone, Counts, Counts, Counts, except{WithoutWAL: Gone}}
 
-	// ForRecover asks whether a quorum is possible. A quarantined member cannot vote. A damaged one may be repaired.
-	ForRecover = policy{Gone, Doubt, Gone, Doubt, Doubt, Counts, except{Quarantined: Gone}}
-
 	// ForForceNewCluster stops only for a member that follows a leader. etcd's flag asks nobody, and a start has no
 	// way to overrule a doubt.
 	ForForceNewCluster = policy{Gone, Gone, Gone, Gone, Gone, Counts, nil}

@@ -1,18 +1,16 @@
 // Package restored stores what a restore or a recovery leaves for the first members of the new cluster.
 //
-// A [Seed] marks restored data that belong to no cluster yet. Members with --join know neither their ids nor the
-// other founders before they start. So they found their cluster as usual, and the name of the seed must be equal for
-// all. While the file of a seed exists, no Raft has run in its directory.
+// A [Seed] marks a directory whose member belongs to no cluster yet. While the file of a seed exists, no Raft has run
+// there. `coordd rejoin` writes one with a [Rejoin]. Releases up to 0.9.0 also wrote one beside the data that they
+// restored for a member with --join. Such members bootstrap as usual, if the name of the seed is equal for all.
 //
 // [Replicas] lists the replicas of the earlier cluster, which a restore and a recovery do not take over.
 //
-// Both are files of package statefile in the member's directory. [MarkRecovery] adds an empty file while a recovery
-// creates that directory. The package has no goroutines and no locks.
+// Both are files of package statefile in the member's directory. The package has no goroutines and no locks.
 package restored
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -77,19 +75,4 @@ func NoteReplicas(files vfs.FS, dir string, old []*member.Member, urls []string)
 func ReadReplicas(files vfs.FS, dir string) (Replicas, error) {
 	r, _, err := statefile.Read[Replicas](files, filepath.Join(dir, layout.FormerReplicas))
 	return r, err
-}
-
-// MarkRecovery marks the incomplete directory of a member whose data come from a recovery. In an archive, its cluster
-// then does not take the place of the writes to other successors.
-func MarkRecovery(dir string) error {
-	return os.WriteFile(filepath.Join(dir, layout.Recovery), nil, 0o600)
-}
-
-// TakeRecoveryMark deletes the mark of [MarkRecovery], and reports whether there was one.
-func TakeRecoveryMark(dir string) (bool, error) {
-	err := os.Remove(filepath.Join(dir, layout.Recovery))
-	if errors.Is(err, os.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
 }

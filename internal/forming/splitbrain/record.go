@@ -14,7 +14,6 @@ import (
 	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -279,12 +278,6 @@ func ReadFloor(files vfs.FS, dir string) (floor uint64, kept bool) {
 func WasRemoved(files vfs.FS, dir string) bool {
 	r, _ := load(files, dir) // a record that cannot be read shows nothing
 	return r.Removed
-}
-
-// Succeeds reports whether the record in dir shows that its cluster has begun with the data of a cluster with this origin.
-func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
-	r, err := load(files, dir)
-	return lineage.Cluster{}.After(r.Predecessor).Succeeds(lineage.Cluster{Origin: origin}), err
 }
 
 // Barred reports whether the record in dir bars its member from leading, by a quarantine or a floor. So does a

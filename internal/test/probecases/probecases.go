@@ -31,8 +31,6 @@ type Case struct {
 	Peer Peer
 	// Rebuild is "gone", "unclear", "damaged" or "runs". The command relates the clusters later.
 	Rebuild string
-	// Recover is "gone", "unclear" or "available".
-	Recover string
 	// Force is "goes on" or "refuses", for --force-new-cluster.
 	Force string
 	// Restore is "gone", "waits", or "later" if --backup-restore goes on after a time.
@@ -50,27 +48,27 @@ func All() []Case {
 	quarantined.info.Aside = true
 	quarantined.info.Leader = 0
 	return []Case{
-		{"nothing listens", unreachable(refused), "gone", "gone", "goes on", "later"},
-		{"DNS is silent", unreachable(silentDNS), "unclear", "unclear", "goes on", "later"},
-		{"DNS does not know the name", unreachable(unknownName), "gone", "gone", "goes on", "later"},
-		{"refuses TLS", fails(badCertificate), "unclear", "unclear", "goes on", "waits"},
-		{"requires TLS", fails(advice.Errorf(advice.NeedsTLS, "any words")), "unclear", "unclear", "goes on", "waits"},
-		{"hangs", fails(timeout), "unclear", "unclear", "goes on", "later"},
-		{"waits without data", answersFound(0), "gone", "gone", "goes on", "gone"},
-		{"waits for the archive", refusesFound(waits(advice.ReadsArchive).Err()), "gone", "gone", "goes on", "later"},
-		{"waits with a damaged WAL", refusesFound(waits(advice.WaitsWithDamage).Err()), "gone", "unclear", "goes on", "later"},
-		{"waits with damage and a WAL", damaged(Cluster, Origin), "damaged", "unclear", "goes on", "waits"},
-		{"another cluster waits with damage", damaged(8, 80), "damaged", "gone", "goes on", "gone"},
-		{"starts between the questions", answersFound(Cluster), "unclear", "unclear", "goes on", "waits"},
-		{"another cluster starts", answersFound(8), "unclear", "gone", "goes on", "waits"},
-		{"runs", runs(Cluster, Origin, 0), "runs", "available", "refuses", "waits"},
-		{"is quarantined", quarantined, "runs", "gone", "goes on", "waits"},
-		{"same id, another origin", runs(Cluster, 80, 0), "runs", "available", "refuses", "gone"},
-		{"same id, origin 0", runs(Cluster, 0, 0), "runs", "available", "refuses", "gone"},
-		{"another id, same origin", runs(8, Origin, 0), "runs", "gone", "goes on", "waits"},
-		{"successor with the same id", runs(Cluster, 80, Origin), "runs", "available", "refuses", "waits"},
-		{"successor with another id", runs(8, 80, Origin), "runs", "gone", "goes on", "waits"},
-		{"unrelated cluster", runs(8, 80, 0), "runs", "gone", "goes on", "gone"},
+		{"nothing listens", unreachable(refused), "gone", "goes on", "later"},
+		{"DNS is silent", unreachable(silentDNS), "unclear", "goes on", "later"},
+		{"DNS does not know the name", unreachable(unknownName), "gone", "goes on", "later"},
+		{"refuses TLS", fails(badCertificate), "unclear", "goes on", "waits"},
+		{"requires TLS", fails(advice.Errorf(advice.NeedsTLS, "any words")), "unclear", "goes on", "waits"},
+		{"hangs", fails(timeout), "unclear", "goes on", "later"},
+		{"waits without data", answersFound(0), "gone", "goes on", "gone"},
+		{"waits for the archive", refusesFound(waits(advice.ReadsArchive).Err()), "gone", "goes on", "later"},
+		{"waits with a damaged WAL", refusesFound(waits(advice.WaitsWithDamage).Err()), "gone", "goes on", "later"},
+		{"waits with damage and a WAL", damaged(Cluster, Origin), "damaged", "goes on", "waits"},
+		{"another cluster waits with damage", damaged(8, 80), "damaged", "goes on", "gone"},
+		{"starts between the questions", answersFound(Cluster), "unclear", "goes on", "waits"},
+		{"another cluster starts", answersFound(8), "unclear", "goes on", "waits"},
+		{"runs", runs(Cluster, Origin, 0), "runs", "refuses", "waits"},
+		{"is quarantined", quarantined, "runs", "goes on", "waits"},
+		{"same id, another origin", runs(Cluster, 80, 0), "runs", "refuses", "gone"},
+		{"same id, origin 0", runs(Cluster, 0, 0), "runs", "refuses", "gone"},
+		{"another id, same origin", runs(8, Origin, 0), "runs", "goes on", "waits"},
+		{"successor with the same id", runs(Cluster, 80, Origin), "runs", "refuses", "waits"},
+		{"successor with another id", runs(8, 80, Origin), "runs", "goes on", "waits"},
+		{"unrelated cluster", runs(8, 80, 0), "runs", "goes on", "gone"},
 	}
 }
 

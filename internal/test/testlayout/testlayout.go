@@ -105,8 +105,8 @@ func CheckSwap(t *testing.T, d datadir.Dir, swap layout.Swap, run func()) {
 func fill(t *testing.T, dir string, in layout.Folder) {
 	example := strings.NewReplacer("[0-9a-f]", "0", "*", "1")
 	// This omits the rows that only a separate WAL directory has.
-	for _, fate := range []layout.Fate{layout.SetAside, layout.Carried, layout.Deleted} {
-		for _, pattern := range layout.Recover.Names(in, fate) {
+	for _, fate := range []layout.Fate{layout.SetAside, layout.Carried} {
+		for _, pattern := range layout.Rebuild.Names(in, fate) {
 			if len(must.Get(fs.Glob(os.DirFS(dir), pattern))(t)) == 0 {
 				must.OK(t, os.WriteFile(filepath.Join(dir, example.Replace(pattern)), nil, 0o600))
 			}

@@ -140,11 +140,10 @@ func (u *innocent) restoreAt(x *installation, b backup, urls []string) {
 	x.parent = b.origin
 	x.hosts = u.newHosts(urls)
 	u.announce(x, "is restored from %s, of origin %x at %v; --join %t, archive %t", filepath.Base(b.path), b.origin, b.addresses, x.join, x.archive != nil)
-	join := x.join && u.rng.IntN(2) == 0
 	for _, h := range x.hosts {
 		_, err := snapshot.Restore(context.Background(), snapshot.Restoring{
 			Path: b.path, Dir: datadir.Dir{Root: h.dataDir(h.lives), WAL: h.walDir()},
-			Name: h.title, PeerURLs: []string{h.url}, Cluster: x.initialCluster(), Token: "sim", Join: join,
+			Name: h.title, PeerURLs: []string{h.url}, Cluster: x.initialCluster(), Token: "sim",
 		})
 		u.must(errors.Join(err, h.moveDisk(vfs.OS(), h.mem)))
 	}

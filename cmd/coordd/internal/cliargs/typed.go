@@ -18,7 +18,7 @@ import (
 
 var (
 	// pathFlag matches the names of the flags with one path.
-	pathFlag = regexp.MustCompile(`-(dir|file)$|^(dest-)?(cert|key|cacert|credentials)$|^(from-snapshot|instead-of)$`)
+	pathFlag = regexp.MustCompile(`-(dir|file)$|^(dest-)?(cert|key|cacert|credentials)$|^from-snapshot$`)
 	// numberType matches the types of the flags for whole numbers.
 	numberType = regexp.MustCompile(`^u?int\d*$`)
 	// pathArguments matches the usage of the commands whose arguments are paths.

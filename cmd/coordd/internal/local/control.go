@@ -16,10 +16,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/snapshot"
 )
 
 const (
@@ -127,9 +127,9 @@ func Do(ctx context.Context, dir string, q Request) (r Reply, err error) {
 	return r, nil
 }
 
-// Restore calls create for a new directory of each member of the running cluster. Then it restarts the members with
-// these directories, and waits until they serve. The text of the reply says where their former data are.
-func (c Cluster) Restore(ctx context.Context, create func(datadir.Dir) error) (Reply, error) {
+// Restore creates a new directory for each member of the running cluster from the data file at path. Then it restarts
+// the members with these directories, and waits until they serve. The text of the reply says where their former data are.
+func (c Cluster) Restore(ctx context.Context, path string) (Reply, error) {
 	staged := "restore-" + rand.Text()[:8] + ".part"
 	remove := func() error {
 		wals := cmp.Or(c.WALDir, c.Dir)
@@ -139,7 +139,17 @@ func (c Cluster) Restore(ctx context.Context, create func(datadir.Dir) error) (R
 	defer forget()
 	defer remove() // error ignored: only a leftover
 	for i := range c.Size {
-		if err := create(c.dataDir(i, staged)); err != nil {
+		_, peer := c.urls(i)
+		_, err := snapshot.Restore(ctx, snapshot.Restoring{
+			Path:     path,
+			NoSum:    true,
+			Dir:      c.dataDir(i, staged),
+			Name:     name(i),
+			PeerURLs: []string{peer},
+			Cluster:  c.initialCluster(),
+			Token:    staged, // so each restore has new ids
+		})
+		if err != nil {
 			return Reply{}, err
 		}
 	}

@@ -73,6 +73,16 @@ func (p Plan) urls(i int) (client, peer string) {
 	return "http://" + clients[i], "http://" + peers[i]
 }
 
+// initialCluster returns all members in the form of --initial-cluster.
+func (p Plan) initialCluster() string {
+	var all []string
+	for i := range p.Size {
+		_, peer := p.urls(i)
+		all = append(all, name(i)+"="+peer)
+	}
+	return strings.Join(all, ",")
+}
+
 func (p Plan) validate() error {
 	if p.Size < 1 || p.Size > maxSize {
 		return fmt.Errorf("--size is %d: it must be from 1 to %d", p.Size, maxSize)

@@ -193,7 +193,8 @@ func archiveError(cmd *cobra.Command, err error) error {
 	case errors.Is(err, archive.ErrDamaged), archive.Vanished(err):
 		return exit.Advise(err, "take that object from a copy or an earlier version of the archive; without one, "+earlier)
 	case errors.Is(err, replay.ErrDiffers):
-		return exit.Advise(err, "that leader may have had wrong data; `backup restore --force` accepts the replay, or "+earlier)
+		return exit.Advise(err, "that leader may have had wrong data; "+
+			"`backup restore --force --to-snapshot FILE` accepts the replay, or "+earlier)
 	}
 	return exit.OfFile(err)
 }

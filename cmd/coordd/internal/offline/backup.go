@@ -16,11 +16,8 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
-	"github.com/coordd/coordd/member"
 )
 
 const archiveArgument = "the URL or directory of the archive, as in --backup-url"
@@ -150,119 +147,64 @@ func verifiedView(states []replay.State) output.View {
 
 func newBackupRestore(s *Settings) *cobra.Command {
 	from := ArchiveFlags{Fallback: true}
-	var to restoreFlags
+	var settings memberSettings
 	var at cliargs.TimeFlag
 	var etcd ForEtcd
 	c := &cobra.Command{
 		Use:   "restore <url>",
-		Short: "Lower-level: create a data directory or a snapshot (prefer coordd rebuild)",
-		Long: preferRebuild +
-			"Creates the data directory of a member from the archive, as `snapshot restore` does from a file. It takes the newest\n" +
-			"state, unless --at, --rev or --position names another one. For a cluster of several members, run the command for each of\n" +
-			"them with the same --initial-cluster and the --position that the first one prints. With -w json, that is the field\n" +
-			"\"position\". If \"cut\" is true, the position has several revisions, so also give \"revision\" to --rev.\n" +
-			"With --join, the output shows the id 0.\n\n" + memberSettingsHelp +
-			" The settings also replace the URL and --identity-file.",
-		Example: "  coordd backup restore --config-file /etc/coordd/coordd.yaml\n" +
-			"  coordd backup restore --at \"2026-12-26 14:05\" --config-file /etc/coordd/coordd.yaml\n" +
+		Short: "Write a snapshot file from the archive (to restore a cluster, use coordd rebuild)",
+		Long: "Replays the archive, and writes the result to the file of --to-snapshot. It takes the newest state, unless --at, --rev or\n" +
+			"--position names another one. With -w json, the field \"position\" identifies that state. If \"cut\" is true, the position\n" +
+			"has several revisions, so also give \"revision\" to --rev.\n\n" + memberSettingsHelp +
+			"\nThe settings replace the URL and --identity-file.",
+		Example: "  coordd backup restore --config-file /etc/coordd/coordd.yaml --to-snapshot newest.db\n" +
 			"  coordd backup restore /backup --at 14:05 --to-snapshot earlier.db\n" +
 			"  coordd backup restore /backup --to-snapshot etcd.db --for-etcd 3.6",
-		Args: to.settings.arguments(archiveArgument, true),
+		Args: settings.arguments(archiveArgument, true),
 	}
 	f := c.Flags()
 	from.Register(f)
-	to.register(f)
+	settings.register(f)
 	etcd.Register(f)
 	at.Register(f, "at", "restore the state at this time")
 	cliargs.RefuseSplitTimes(c, &at)
 	revision := f.Int64("rev", 0, "restore this revision")
-	file := f.String("to-snapshot", "", "write a snapshot to this file, instead of a data directory")
+	file := f.String("to-snapshot", "", "file to write; - is the standard output")
 	f.BoolVar(&from.force, "force", false, "accept a replay that differs from the checksums of the leader")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		own, url, err := restoreSource(cmd, args, &to.settings, &from)
-		if err != nil {
-			return err
+		if *file == "" {
+			return exit.Errorf(exit.Arguments, "name the file of the snapshot with --to-snapshot; "+
+				"to restore a cluster from its archive, use `coordd rebuild`")
 		}
-		if *file != "" { // no member is created
-			own = nil
-		}
-		r, err := to.restoring(cmd, own)
-		if err := cmp.Or(err, s.TextOrJSON(), checkDestination(cmd, *file, from.identity)); err != nil {
+		url, err := restoreSource(cmd, args, &settings, &from)
+		if err := cmp.Or(err, s.TextOrJSON(), RefuseTerminal(cmd, *file), RefuseOverwrite(*file, from.identity)); err != nil {
 			return err
 		}
 		a, plan, err := from.Choose(cmd, url, at, *revision)
 		if err != nil {
 			return err
 		}
-		if *file != "" {
-			return s.snapshotFromArchive(cmd, &from, a, plan, *file, &etcd)
-		}
-		options, end := from.replaying(cmd)
-		made, state, err := replay.Restore(cmd.Context(), a, plan, r, options)
-		if end(); err != nil {
-			return archiveError(cmd, err)
-		}
-		to.finish(cmd, r.Dir, made)
-		return s.Printer(cmd).Show(replayedView(&to, r.Dir.Root, made, NewReplayed(state), own != nil))
+		return s.snapshotFromArchive(cmd, &from, a, plan, *file, &etcd)
 	}
 	return c
 }
 
-// restoreSource returns the settings of the member or nil, and the URL of the archive. It completes from.
-func restoreSource(cmd *cobra.Command, args []string, settings *memberSettings, from *ArchiveFlags) (own *embed.Config, url string, err error) {
-	if own, err = settings.load(cmd, args); err != nil {
-		return nil, "", err
+// restoreSource returns the URL of the archive. It completes from with the settings of the member, if there are any.
+func restoreSource(cmd *cobra.Command, args []string, settings *memberSettings, from *ArchiveFlags) (url string, err error) {
+	own, err := settings.load(cmd, args)
+	if err != nil {
+		return "", err
 	}
 	if own != nil {
 		url = own.Archive.URL
 		from.complete(own.Archive)
 	}
 	if args, _ = cliargs.SplitMemberFlags(cmd, args); len(args) > 0 {
-		return own, args[0], nil
+		return args[0], nil
 	} else if url == "" {
-		return nil, "", exit.Errorf(exit.Arguments, "the settings of the member have no --backup-url: name the archive after `backup restore`")
+		return "", exit.Errorf(exit.Arguments, "the settings of the member have no --backup-url: name the archive after `backup restore`")
 	}
-	return own, url, nil
-}
-
-// checkDestination returns an error unless the flags of backup restore describe either a member or a snapshot.
-func checkDestination(cmd *cobra.Command, file, identity string) error {
-	given := cmd.Flags().Changed
-	ofMember := []string{"data-dir", "wal-dir", "name", "initial-cluster", "initial-advertise-peer-urls",
-		"as-copy", "keep-revisions", "revision-digits"}
-	switch i := slices.IndexFunc(ofMember, given); {
-	case file == "" && (given("to-snapshot") || given("for-etcd")):
-		return exit.Errorf(exit.Arguments, "name the file of the snapshot with --to-snapshot")
-	case file == "":
-		return nil
-	case i >= 0:
-		return exit.Errorf(exit.Arguments, "--to-snapshot creates no member: omit --%s, or set it when you restore the snapshot", ofMember[i])
-	}
-	return cmp.Or(RefuseTerminal(cmd, file), RefuseOverwrite(file, identity))
-}
-
-// replayedView describes a restored member. same is set if the command is meant to be equal on all machines.
-func replayedView(to *restoreFlags, dir string, made datadir.New, r Replayed, same bool) output.View {
-	members := max(len(made.Members), to.founders)
-	return output.View{
-		Simple: func(w *output.Lines) {
-			w.Line("Replayed the archive up to %v", r)
-			to.view(dir, made).Simple(w)
-			if members > 1 && same && !r.Cut {
-				w.Line("The position is %s. If another member prints another one, restore it with this --position, and without --at or --rev", r.Position)
-			} else if members > 1 && r.Cut {
-				w.Line("Restore the other members with --position %s --rev %d", r.Position, r.Revision)
-			} else if members > 1 {
-				w.Line("Restore the other members with --position %s, and without --at or --rev", r.Position)
-			}
-		},
-		JSON: struct {
-			ClusterID member.ID `json:"cluster_id"`
-			MemberID  member.ID `json:"member_id"`
-			DataDir   string    `json:"data_dir"`
-			Replayed
-		}{made.Cluster, made.Self, dir, r},
-	}
+	return url, nil
 }
 
 // snapshotFromArchive writes the state of a plan to a snapshot.

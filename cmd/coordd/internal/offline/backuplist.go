@@ -57,10 +57,10 @@ func newBackupChoose(s *Settings) *cobra.Command {
 			"newest state. The command deletes nothing, and you can repeat it with another restore point.\n" +
 			"First stop the clusters of the other timelines: if a client writes to one, you have to choose again.\n\n" +
 			"You need not choose if one timeline has replaced all others. That depends on how its cluster began:\n\n" +
-			"  - A restore, a rebuild whose source or state you choose, and recover --instead-of replace the old cluster,\n" +
+			"  - A restore, and a rebuild whose source or state you choose, replace the old cluster,\n" +
 			"    and the clusters that were restored from it before.\n" +
 			"  - A snapshot of a cluster that the archive lacks replaces only earlier copies of that same cluster.\n" +
-			"  - Any other rebuild or recover, and --force-new-cluster, replace the cluster whose data they use. That includes\n" +
+			"  - Any other rebuild, and --force-new-cluster, replace the cluster whose data they use. That includes\n" +
 			"    both sides of a split brain, and archived writes that these data lack.\n\n" +
 			"The last kind never replaces writes to another cluster, because you may not know of them. So you must choose\n" +
 			"if the old cluster was already restored, recovered or started empty, and clients may have written to the result.\n" +

@@ -10,10 +10,8 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // clockFlag is --revision-digits, which chooses the revision clock of a new cluster.
@@ -71,9 +69,8 @@ func clockOf(d datadir.Dir) apply.Clock {
 	v := b.View()
 	defer v.Release()
 	_, last, _ := v.Bounds()
-	seed, _ := restored.ReadSeed(vfs.OS(), d.Member()) // the command has just written it
 	switch {
-	case err != nil, !seed.Successor && (seed.Name != "" || !members.Successor()), last.Main >= apply.ShortClock.At(time.Now()):
+	case err != nil, !members.Successor(), last.Main >= apply.ShortClock.At(time.Now()):
 		return ""
 	case members.Level() == member.FirstLevel:
 		return apply.LongClock

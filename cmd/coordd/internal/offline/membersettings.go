@@ -29,7 +29,7 @@ type memberSettings struct {
 }
 
 const memberSettingsHelp = "With --config-file, --env-file, --from-env, --from-pid, or the member's flags after --, " +
-	"the command takes the\nmember's own settings, also --join. It is then the same on each machine. Its own flags take precedence."
+	"the command takes the\nmember's own settings. It is then the same on each machine. Its own flags take precedence."
 
 func (o *memberSettings) register(f *pflag.FlagSet) {
 	f.StringVar(&o.configFile, "config-file", "", "configuration file of the member, whose settings replace the flags of this command")
@@ -234,9 +234,9 @@ func (o *memberSettings) invocation(cmd *cobra.Command, flags []string) (in invo
 		in.args = append([]string{"--config-file=" + o.configFile}, in.args...)
 	}
 	// A unit may set the name, and the server checks it against --initial-cluster.
-	if name := cmd.Flags().Lookup("name"); name.Changed && !in.sets("config-file") {
+	if cmd.Flags().Changed("name") && !in.sets("config-file") {
 		in.unset("ETCD_NAME", "COORDD_NAME")
-		in.args = append(in.args, "--name="+name.Value.String())
+		in.args = append(in.args, "--name="+cmd.Flags().Lookup("name").Value.String())
 	}
 	if o.unit.has(o.envFile) {
 		o.unit.complete(&in)

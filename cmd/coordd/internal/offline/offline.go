@@ -305,10 +305,12 @@ func NewSnapshotRestore(s *Settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore <file>",
 		Short: "Lower-level: create a data directory (prefer coordd rebuild --use FILE)",
-		Long: preferRebuild +
+		Long: "To restore a cluster, prefer `coordd rebuild` and `coordd rejoin`, which compare the data and keep the old files.\n" +
+			"To look at a backup, use `coordd backup open`.\n\n" +
 			"Creates the data directory of a member from a snapshot of coordd, or of etcd 3.5 or later. The member belongs to a new\n" +
 			"cluster with the keys, leases and users of the snapshot. For a cluster of several members, run the command for each of\n" +
-			"them with the same snapshot and the same --initial-cluster. Then start all members.\n\n" + memberSettingsHelp + "\n\n" +
+			"them with the same snapshot and the same --initial-cluster. Without --initial-cluster, each machine gets a separate cluster.\n" +
+			"Start the members only when the command has succeeded for all of them.\n\n" + memberSettingsHelp + "\n\n" +
 			"The new cluster starts at a revision above all that the old one can have used. So watchers and caches learn that they\n" +
 			"must read again, and fencing tokens never repeat.",
 		Example: "  coordd snapshot restore backup.db --config-file /etc/coordd/coordd.yaml\n" +
@@ -339,7 +341,7 @@ func NewSnapshotRestore(s *Settings) *cobra.Command {
 			return err
 		}
 		to.finish(cmd, r.Dir, made)
-		return s.Printer(cmd).Show(to.view(r.Dir.Root, made))
+		return s.Printer(cmd).Show(restoredView(r.Dir.Root, made.Self, made.Cluster))
 	}
 	return c
 }

@@ -83,7 +83,7 @@ func (c *archivedChoice) write(w *output.Lines) {
 		for _, o := range c.Omitted {
 			w.Line("  --position %s%s", o.Position, lastChange(o.To))
 		}
-		w.Line("Nothing was deleted. To restore one of them, give coordd backup restore its --position")
+		w.Line("Nothing was deleted. To restore one of them, give coordd rebuild its --position")
 		w.Line("To undo the choice, stop this cluster, and run: %s", c.undo())
 	case c.serves:
 		w.Line("The choice is not recorded in the archive: %s", c.Reason)

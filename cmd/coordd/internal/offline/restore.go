@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
@@ -20,13 +19,6 @@ import (
 	"github.com/coordd/coordd/snapshot"
 )
 
-// preferRebuild begins the help of both restores.
-const preferRebuild = `To restore a cluster, prefer "coordd rebuild" and "coordd rejoin", which compare the data and keep the old files.
-To look at a backup, use "coordd backup open". Without the member's settings or --initial-cluster, this lower-level
-command creates a cluster of one member, so running it on several machines creates separate clusters.
-
-`
-
 // restoreFlags describe the member that a restore creates.
 type restoreFlags struct {
 	name, dir, walDir, advertised, cluster, token string
@@ -35,7 +27,6 @@ type restoreFlags struct {
 	clock                                         clockFlag
 
 	settings memberSettings
-	founders int // by the settings of the member; 0 without them
 }
 
 func (o *restoreFlags) register(f *pflag.FlagSet) {
@@ -57,9 +48,8 @@ func (o *restoreFlags) register(f *pflag.FlagSet) {
 	}
 }
 
-// adopt sets the flags that the command line lacks to the settings of a member. It reports whether the member finds
-// the other founders by --join.
-func (o *restoreFlags) adopt(cmd *cobra.Command, c *embed.Config) (join bool, err error) {
+// adopt sets the flags that the command line lacks to the settings of a member.
+func (o *restoreFlags) adopt(cmd *cobra.Command, c *embed.Config) error {
 	for _, f := range []struct {
 		name  string
 		field *string
@@ -73,25 +63,23 @@ func (o *restoreFlags) adopt(cmd *cobra.Command, c *embed.Config) (join bool, er
 			*f.field = f.value
 		}
 	}
-	switch o.founders = c.Expect; {
+	switch {
 	case c.Replica:
-		return false, exit.Errorf(exit.Arguments, "these are the settings of a read replica, which needs no restore: "+
+		return exit.Errorf(exit.Arguments, "these are the settings of a read replica, which needs no restore: "+
 			"restore the voters, start them, and then run `coordd rejoin` on this machine")
 	case o.dir == "": // members that start beside their restored data found an empty cluster
-		return false, exit.Errorf(exit.Arguments, "the settings of the member name no data directory: add --data-dir, "+
+		return exit.Errorf(exit.Arguments, "the settings of the member name no data directory: add --data-dir, "+
 			"which is /var/lib/coordd for the unit of the packages")
 	case cmd.Flags().Changed("initial-cluster"):
 	case c.Dir == "" && len(c.Join) == 0 && c.InitialCluster == "": // each machine would get a cluster of its own
-		return false, exit.Errorf(exit.Arguments, "the settings have neither a data directory nor other members: check that they are those of the member; "+
+		return exit.Errorf(exit.Arguments, "the settings have neither a data directory nor other members: check that they are those of the member; "+
 			"a cluster of one needs only --data-dir")
-	case len(c.Join) > 0 && c.Expect > 0:
-		return true, nil
 	case len(c.Join) > 0, c.ClusterState == "existing", c.DiscoverySRV != "", len(c.Discovery.Endpoints) > 0:
-		return false, exit.Errorf(exit.Arguments, "the settings of the member do not determine the initial members "+
-			"of a new cluster: restore only members "+
-			"with --join and --expect, and let this one join later, or add the same --initial-cluster on all machines")
+		return exit.Errorf(exit.Arguments, "the settings of the member do not list the initial members of a new cluster: "+
+			"run `coordd rebuild --use FILE` on one machine and `coordd rejoin` on the others, "+
+			"or add the same --initial-cluster on all machines")
 	}
-	return false, nil
+	return checkExpanded(cmd, c, "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster")
 }
 
 // restoring checks the flags and the settings of the member, which may be nil. It returns the fields that they set.
@@ -100,14 +88,7 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 		o.cluster = ""
 	}
 	if c != nil {
-		if r.Join, err = o.adopt(cmd, c); err != nil {
-			return r, err
-		}
-		used := []string{"data-dir", "wal-dir"}
-		if !r.Join {
-			used = append(used, "initial-advertise-peer-urls", "initial-cluster")
-		}
-		if err := checkExpanded(cmd, c, used...); err != nil {
+		if err := o.adopt(cmd, c); err != nil {
 			return r, err
 		}
 	}
@@ -128,7 +109,6 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 		PeerURLs:      urls,
 		Cluster:       cluster,
 		Token:         o.token,
-		Join:          r.Join,
 		AsCopy:        o.asCopy,
 		KeepRevisions: o.keep,
 		Clock:         o.clock.Clock,
@@ -142,7 +122,7 @@ func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.Ne
 	if !o.asCopy {
 		terminal.Note(cmd, bothWays)
 	}
-	if len(made.Members) == 1 && o.cluster == "" && o.founders == 0 {
+	if len(made.Members) == 1 && o.cluster == "" {
 		terminal.Note(cmd, "Note: this is a cluster of one member, whatever its flags at the start. "+
 			"The same restore on another machine creates a separate cluster.")
 		terminal.Note(cmd, "For more members, start only this one, and run `coordd rejoin` on the other machines.")
@@ -155,19 +135,6 @@ func giveToOwner(cmd *cobra.Command, d datadir.Dir) {
 		terminal.Note(cmd, "Warning: the new files still belong to root: %v. "+
 			"Give them to the member's user with chown -R", err)
 	}
-}
-
-// view describes the result of a restore.
-func (o *restoreFlags) view(dir string, made datadir.New) output.View {
-	v := restoredView(dir, made.Self, made.Cluster)
-	if made.Seed != "" {
-		v.Simple = func(w *output.Lines) {
-			w.Line("Restored the data to %s", dir)
-			w.Line("Start this member with its usual settings. The new cluster starts when all initial members "+
-				"(--expect %d) run with the same data", o.founders)
-		}
-	}
-	return v
 }
 
 // warnOfRevocations warns if the new member in d has users with credentials.

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -15,9 +16,9 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
-	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // The addresses do not answer: port 1 of loopback is closed.
@@ -82,10 +83,10 @@ func change(t *testing.T, term uint64, cc *raftpb.ConfChange) *raftpb.Entry {
 	return &raftpb.Entry{Term: &term, Type: raftpb.EntryConfChange.Enum(), Data: data}
 }
 
-// row returns the row of the key k in a data directory.
-func row(t *testing.T, d datadir.Dir) (row string) {
+// row returns the row of the key k in a data file.
+func row(t *testing.T, path string) (row string) {
 	t.Helper()
-	m, err := apply.Open(d.Data(), apply.Options{})
+	m, err := apply.Open(path, apply.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,27 +101,26 @@ func row(t *testing.T, d datadir.Dir) (row string) {
 	return row
 }
 
+// export calls Export with a new file.
+func export(t *testing.T, from ...datadir.Dir) (path string, r Report, err error) {
+	path = filepath.Join(t.TempDir(), "db")
+	r, err = Export(t.Context(), from, path)
+	return path, r, err
+}
+
 // The log with the highest last term is used, although another one is longer.
 func TestNewestLog(t *testing.T) {
 	id := func(name string) member.ID { return founding(t, name).Self }
 	long := stopped(t, id("m1"), 1, put(t, 2, "a"), put(t, 2, "b"), put(t, 2, "c"), put(t, 2, "old leader"))
 	short := stopped(t, id("m2"), 1, put(t, 2, "a"), put(t, 3, "new leader"))
-	c := Recovery{To: long, From: []datadir.Dir{short}}
-	if _, _, err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "can have a quorum again") {
-		t.Fatal(err)
-	}
-	c.Force = true
-	r, self, err := c.Run(t.Context())
+	path, r, err := export(t, long, short)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r.From != short.Root || r.Index != 3 || r.Term != 3 || r.Uncertain != 1 || len(r.Absent) != 1 || !r.Complete() {
-		t.Errorf("%+v, %+v", r, self)
+		t.Errorf("%+v", r)
 	}
-	if self.PeerURLs[0] != "http://127.0.0.1:1" || self.ID == id("m1") {
-		t.Errorf("the new member is %+v", self)
-	}
-	if got := row(t, long); !strings.Contains(got, "new leader") {
+	if got := row(t, path); !strings.Contains(got, "new leader") {
 		t.Errorf("row %q", got)
 	}
 }
@@ -132,18 +132,13 @@ func TestOtherMembers(t *testing.T) {
 	request := member.Request{Proposer: m1, ID: 1}
 	add, remove := member.NewAdd(request, learner, 1), member.NewRemove(request, m3)
 
-	c := Recovery{To: stopped(t, 77, 1, put(t, 2, "v"), change(t, 2, add))}
-	r, self, err := c.Run(t.Context())
-	if err != nil || len(r.Voters) != 3 || len(r.Absent) != 3 || self.PeerURLs[0] != learner.PeerURLs[0] {
-		t.Errorf("a learner: %+v %+v %v", r, self, err)
-	}
-	c = Recovery{To: stopped(t, m3, 1, put(t, 2, "v"), change(t, 2, remove))}
-	if _, _, err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "was removed") {
-		t.Errorf("a removed member: %v", err)
+	_, r, err := export(t, stopped(t, m1, 1, put(t, 2, "v"), change(t, 2, add), change(t, 2, remove)))
+	if err != nil || len(r.Voters) != 2 || len(r.Absent) != 1 || r.Complete() {
+		t.Errorf("%+v, %v", r, err)
 	}
 }
 
-// Data that are known to be wrong are used only with Force.
+// Data that are known to be wrong are refused.
 func TestWrongData(t *testing.T) {
 	m1 := founding(t, "m1").Self
 	alarm, err := (&requestpb.InternalRaftRequest{Divergence: &requestpb.DivergenceRequest{Member: uint64(m1), Until: 2}}).MarshalVT()
@@ -161,22 +156,12 @@ func TestWrongData(t *testing.T) {
 		t.Fatalf("the data file was not changed: %v", err)
 	}
 	for want, d := range map[string]datadir.Dir{"alarm CORRUPT": stopped(t, m1, 1, put(t, 2, "v"), named), "have changed": changed} {
-		c := Recovery{To: d}
-		if _, _, err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "--force") {
-			t.Errorf("%s: %v", want, err)
-		}
-		c.Force = true
-		if _, _, err := c.Run(t.Context()); err != nil {
-			t.Errorf("%s, with force: %v", want, err)
-		}
-		m, err := apply.Open(d.Data(), apply.Options{Backend: backend.Options{Member: 1}})
-		if err != nil || m.Close() != nil {
-			t.Errorf("%s: the new member does not accept its data: %v", want, err)
-		}
+		_, _, err := export(t, d)
+		wantRefusal(t, err, want)
 	}
 }
 
-// A damaged WAL is refused, and nothing changes.
+// A damaged WAL is refused.
 func TestDamagedWAL(t *testing.T) {
 	d := stopped(t, founding(t, "m1").Self, 1, put(t, 2, "a"), put(t, 2, strings.Repeat("x", 2000)))
 	files, _ := filepath.Glob(filepath.Join(d.WALDir(), "*.wal"))
@@ -188,34 +173,24 @@ func TestDamagedWAL(t *testing.T) {
 	if err := os.WriteFile(files[0], data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, _, err = (&Recovery{To: d}).Run(t.Context())
+	_, _, err = export(t, d)
 	if err == nil || !strings.Contains(err.Error(), "snapshot restore") || !strings.Contains(err.Error(), files[0]) {
 		t.Error(err)
 	}
-	if _, err := os.Stat(d.Old()); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the old files were moved: %v", err)
-	}
 }
 
-// The held segments of the member that is replaced are deleted. Other members are only read.
-func TestHeldSegmentsMakeRoom(t *testing.T) {
-	to := stopped(t, founding(t, "m1").Self, 1, put(t, 2, "v"))
-	from := stopped(t, founding(t, "m2").Self, 1, put(t, 2, "v"))
-	for _, d := range []datadir.Dir{to, from} {
-		for _, name := range []string{"0000000000000000.held", "held.index"} {
-			if err := os.WriteFile(filepath.Join(d.WALDir(), name), []byte("x"), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	c := Recovery{To: to, From: []datadir.Dir{from}, Force: true}
-	if _, _, err := c.Run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for dir, want := range map[string]int{filepath.Join(to.Old(), "wal"): 0, from.WALDir(): 2} {
-		all, _ := filepath.Glob(filepath.Join(dir, "*"))
-		if held, _ := filepath.Glob(filepath.Join(dir, "*held*")); len(held) != want || len(all) == want {
-			t.Errorf("%s has %s, want a WAL and %d held files", dir, all, want)
-		}
-	}
+func TestInterrupted(t *testing.T) {
+	d := stopped(t, founding(t, "m1").Self, 1, put(t, 2, "v"))
+	ctx, interrupt := context.WithCancelCause(t.Context())
+	interrupt(errors.New("received signal interrupt"))
+	_, err := Export(ctx, []datadir.Dir{d}, filepath.Join(t.TempDir(), "db"))
+	wantRefusal(t, err, "received signal")
+}
+
+// A running member keeps others from reading its data.
+func TestSourceInUse(t *testing.T) {
+	d := stopped(t, founding(t, "m1").Self, 1, put(t, 2, "v"))
+	defer must.Get(d.Lock())(t).Close()
+	_, _, err := export(t, d)
+	wantRefusal(t, err, "in use by another process")
 }

@@ -1,0 +1,46 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/recovery/etcdwal"
+)
+
+// Import creates a member of a new cluster in the directory to, which must be empty. The member has the
+// data of one or more stopped members of an etcd cluster, whose directories are only read.
+//
+// found describes the new member. The ids must depend on its argument, which names the data. Otherwise,
+// a member that was created with other data, for example by an attempt before the final one, would take
+// part in the cluster.
+//
+// If nothing can be missing, the revisions continue without a gap. Otherwise the new cluster is a
+// successor, see [datadir.New].
+func Import(
+	ctx context.Context,
+	from []datadir.Dir,
+	to datadir.Dir,
+	found func(data string) (datadir.New, error),
+) (r Report, err error) {
+	err = with(from, openEtcd, func(members []*source) (err error) {
+		for i := 0; i < len(from) && len(from) > 1; i++ { // for the comparison of the members
+			if members[i].log, err = etcdwal.Digests(from[i].WALDir()); err != nil {
+				return err
+			}
+		}
+		return to.RestoreWith(func(dir string) (n datadir.New, err error) {
+			data, err := build(ctx, members, dir)
+			if err != nil {
+				return n, err
+			}
+			r = data.Report
+			n, err = found(fmt.Sprintf("%s/%d/%d/%d/%t",
+				data.newest.cluster, r.Term, r.Index, data.revision, r.Complete()))
+			n.Fill = data.move
+			n.Successor = !r.Complete()
+			return n, err
+		}, datadir.Options{})
+	})
+	return r, err
+}
