@@ -18,6 +18,10 @@ type innocent struct {
 	addresses  []string        // all that were ever used
 	saved      int             // number of snapshots
 	volumes    bool            // each machine keeps its files on a volume
+	// wrongClocks is set if each machine gets a wall clock with a random error.
+	wrongClocks bool
+	// adjust changes the settings of each life of a member, or is nil.
+	adjust func(*host, *server.Config)
 }
 
 // installation is what people call one cluster. Each restore or recovery begins its next generation.
@@ -37,6 +41,7 @@ type host struct {
 	title string   // its --name, which other installations use, too
 	lists []string // the addresses in its settings
 	reads bool     // it is a read replica
+	clock wallClock
 }
 
 // backup is a snapshot file.
@@ -139,12 +144,14 @@ func (u *innocent) newInstallation(role string) *installation {
 
 // newHost returns a machine with an empty disk, which has not started.
 func (u *innocent) newHost(title, url string) *host {
-	return &host{title: title, member: u.newMember(u.dir, func(m *member) {
+	h := &host{title: title, member: u.newMember(u.dir, func(m *member) {
 		m.id, m.url = uint64(1000+m.i), url
 		if u.volumes {
 			m.volume = newVolume(m.dir, u.rng.IntN(2) == 0)
 		}
 	})}
+	u.drawClock(h)
+	return h
 }
 
 // newHosts returns machines with the usual names.
@@ -168,6 +175,10 @@ func (u *innocent) configure(x *installation, founds bool, hosts ...*host) {
 			}
 			if x.join && replica {
 				cfg.Replica, cfg.Expect, cfg.Archive.Restore = true, 0, false
+			}
+			cfg.WallClock = h.clock.now
+			if u.adjust != nil {
+				u.adjust(h, cfg)
 			}
 		}
 		if x.archive != nil {

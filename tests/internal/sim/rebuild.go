@@ -20,6 +20,10 @@ type rebuilder struct {
 	*innocent
 	// stations has the voters, and then the read replica if there is one.
 	stations []*station
+	// votersOnly is set if the cluster must get no read replica.
+	votersOnly bool
+	// backupDir returns the --backup-dir of a machine, or "" if it has none.
+	backupDir func(*host) string
 	// first is a write that every source has. A cluster without it has begun empty.
 	first acked
 	// unused is a copy of the archive from before the first write, or nil.
@@ -46,9 +50,10 @@ type rebuilder struct {
 
 func newRebuilder(d *drill) *rebuilder {
 	return &rebuilder{
-		innocent: &innocent{careless: &careless{archiving: &archiving{drill: d}}},
-		holds:    map[string]keySet{},
-		excused:  keySet{},
+		innocent:  &innocent{careless: &careless{archiving: &archiving{drill: d}}},
+		backupDir: func(*host) string { return d.dir },
+		holds:     map[string]keySet{},
+		excused:   keySet{},
 	}
 }
 
@@ -117,7 +122,7 @@ func (u *rebuilder) install(join, archived bool) bool {
 		return false
 	}
 	u.first = u.writes()[0]
-	if u.oneIn(2) {
+	if !u.votersOnly && u.oneIn(2) {
 		u.addReplica(x)
 	}
 	for _, h := range x.hosts {

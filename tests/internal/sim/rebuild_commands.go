@@ -99,9 +99,6 @@ func (u *rebuilder) runAt(s *station, line string, command func(*station) reply)
 
 // rebuild runs that command on the machines, and returns the reply of the first.
 func (u *rebuilder) rebuild(f rebuildFlags, group ...*station) reply {
-	if !f.noBackups {
-		f.BackupDir = u.dir
-	}
 	line := fmt.Sprintf("rebuild (%d in --from, --use %q, --on %q, undo %t, force %t)",
 		len(f.From), f.Use, f.On, f.Undo, f.Force)
 	replies := u.runOn(group, line, func(s *station) reply {
@@ -110,6 +107,9 @@ func (u *rebuilder) rebuild(f rebuildFlags, group ...*station) reply {
 			m.Network = withoutSecret{m.Network}
 		}
 		o := f.Options
+		if !f.noBackups {
+			o.BackupDir = u.backupDir(s.host)
+		}
 		if u.bucket != nil && !f.noBackups {
 			o.Archive = sealed(bucketLink{bucket: u.bucket}, anyKey)
 			if f.noIdentity {
@@ -138,8 +138,7 @@ func (u *rebuilder) visibleKeys(s *station, f rebuildFlags) keySet {
 		maps.Copy(keys, u.holds[d.Root])
 	}
 	if !f.noBackups {
-		maps.Copy(keys, u.holds[u.snapshot])
-		maps.Copy(keys, u.archivedKeys())
+		maps.Copy(keys, u.backedUpKeys(s))
 	}
 	for _, other := range u.stations {
 		if s.reaches(other.url) != nil {

@@ -54,7 +54,7 @@ func (u *rebuilder) strike(victims []*station, laggard *station) {
 
 // excuseDestroyed excuses the writes of which the disaster has left no copy.
 func (u *rebuilder) excuseDestroyed() {
-	destroyed := u.acknowledged().without(u.archivedKeys()).without(u.holds[u.snapshot])
+	destroyed := u.acknowledged().without(u.backedUpKeys(u.stations...))
 	for _, s := range u.stations {
 		u.export(s)
 		destroyed = destroyed.without(u.holds[s.disk.Root])

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
@@ -79,6 +80,39 @@ func (u *rebuilder) owed(keys keySet) keySet {
 func (u *rebuilder) keysOfFile(path string) keySet {
 	keys := keySet{}
 	u.must(keys.noteFile(path))
+	return keys
+}
+
+// scheduledSnapshot matches the end of the name of a snapshot in a --backup-dir.
+var scheduledSnapshot = regexp.MustCompile(`Z-\d+\.db(\.unconfirmed)?$`)
+
+// snapshotsOf returns the paths of the snapshots in the --backup-dir of the machines, each once.
+func (u *rebuilder) snapshotsOf(group ...*station) (paths []string) {
+	for _, s := range group {
+		// A directory that does not exist has no snapshots.
+		entries, _ := os.ReadDir(u.backupDir(s.host))
+		for _, e := range entries {
+			if scheduledSnapshot.MatchString(e.Name()) {
+				paths = append(paths, filepath.Join(u.backupDir(s.host), e.Name()))
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// backedUpKeys returns the keys in all backups that the machines can read: in each snapshot, and on each timeline of
+// the archive. So it does not depend on which of them the product takes for the newest.
+func (u *rebuilder) backedUpKeys(group ...*station) keySet {
+	keys := keySet{}
+	for _, path := range u.snapshotsOf(group...) {
+		u.must(keys.noteFile(path))
+	}
+	if u.bucket != nil {
+		for _, end := range u.timelines() {
+			maps.Copy(keys, u.keysAt(end))
+		}
+	}
 	return keys
 }
 

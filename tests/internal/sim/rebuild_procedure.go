@@ -80,7 +80,8 @@ func (u *rebuilder) startRebuilt(s *station) bool {
 	u.excused = u.excused.without(u.holds[s.disk.Root])
 	u.since = u.now()
 	u.boot(s.member)
-	if u.awaitServing(s.member) {
+	// Only a correct clock is above the revisions of lost writes.
+	if u.awaitServing(s.member) && !u.wrongClocks {
 		u.checkRevisions(s.member)
 	}
 	return !u.failed()
@@ -162,6 +163,9 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 	u.awaitServing(winner.member)
 	for _, r := range u.rejoin(winner, false, group...) {
 		switch {
+		case r.code == "lost-writes" && u.earlier && u.wrongClocks:
+			// Writes that the operator has given up may be dated after the rebuild.
+			r = u.rejoin(winner, true, r.at)[0]
 		case r.code == "done" || u.earlier:
 		case !u.expect(r, "lost-writes", "unrelated"):
 		case u.undoing && r.code == "lost-writes":

@@ -41,7 +41,7 @@ type station struct {
 	needsCommand bool
 	// promoted is set for a read replica that may have rebuilt a cluster under an order.
 	promoted bool
-	// commandAhead is the error of the wall clock while a command runs.
+	// commandAhead is a further error of the wall clock while a command runs.
 	commandAhead time.Duration
 }
 
@@ -192,7 +192,7 @@ func (u *rebuilder) settingsOf(s *station) rebuild.Machine {
 		PeerURLs: []string{s.url},
 		Joins:    u.production.join,
 		Replica:  u.production.join && s.reads,
-		Now:      func() time.Time { return time.Now().Add(s.commandAhead) },
+		Now:      func() time.Time { return s.clock.now().Add(s.commandAhead) },
 		Network:  commandNetwork{infoNetwork{s.member}},
 		Dial:     commandNetwork{infoNetwork{s.member}}.dial,
 	}
