@@ -266,9 +266,9 @@ var alsoAllowed = []edge{
 	{from: []string{"internal/test"}, to: []string{"internal/test"}, why: "the tools of tests build on each other"},
 	{
 		from:  []string{"server/internal/cluster/boot"},
-		to:    []string{"server/founding", "server/membership"},
+		to:    []string{"server/founding", "server/membership", "server/backup"},
 		exact: true,
-		why:   "a new member founds or joins its cluster",
+		why:   "a new member founds or joins its cluster, but begins no empty one beside its snapshots",
 	},
 	{
 		from:  []string{"server/internal/cluster/admission"},

@@ -31,6 +31,9 @@
 //     on it answers that it belongs to the cluster of the record. The other members learn the outcome
 //     from it.
 //
+// A member that has backups objects to an empty cluster. It says so in its answers, so that nobody proposes a record.
+// It also accepts none, because a proposer of release 0.9 does not read objections.
+//
 // A record may have a seed: the position in an archive with which all founders begin. Each founder reads the archive
 // itself, and accepts only the seed that it sees. So a machine that lacks the archive makes all wait.
 // Each founder also builds its own data, and ends their sessions. So the proposer adds its time to the seed, if all

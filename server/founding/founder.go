@@ -44,11 +44,13 @@ type answer struct {
 	Level  member.Level
 	Served []string // peer URLs of all members of Cluster and of the voters that it invites, if the member is connected to a leader
 
+	// Reason is why the member does not accept the record now. For a question without a record, it is its objection.
+	Reason string
+
 	// The fields below are about the record of the question.
 
-	Void     bool   // the record is void
-	Holds    bool   // the member is bound to the record
-	Reason   string // why the member does not accept the record now
+	Void     bool // the record is void
+	Holds    bool // the member is bound to the record
 	Promised uint64
 	Voted    uint64
 	Vote     verdict
@@ -66,10 +68,11 @@ type call struct {
 type options struct {
 	Replica bool // see Config
 	// PeerURLs are the sorted peer URLs of this member.
-	PeerURLs []string
-	Expect   int    // number of members that found a cluster; 0 means that this member only joins
-	Seeded   bool   // a record needs a seed
-	Restored string // see Config
+	PeerURLs  []string
+	Expect    int           // number of members that found a cluster; 0 means that this member only joins
+	Seeded    bool          // a record needs a seed
+	Restored  string        // see Config
+	Objection func() string // see Config
 	// NewID returns a random id.
 	NewID func() member.ID
 	// Now returns the time. It is needed only for a seed from the archive.
@@ -177,6 +180,9 @@ func (f *founder) answer(q question) (answer, error) {
 	if s.Founded {
 		a.Cluster = s.Record.Cluster
 	}
+	if q.Record == nil {
+		a.Reason = f.objection()
+	}
 	if q.Record == nil || q.Record.rank(s.ID) < 0 {
 		return a, nil
 	}
@@ -247,7 +253,7 @@ func (f *founder) refusal(r *record) string {
 	case f.differs(seed{name: restored.ParseAgreement(r.Seed).Position}):
 		return "it sees another state in the archive"
 	}
-	return cmp.Or(f.obstacle(r.Members), f.survivor(r.Members))
+	return cmp.Or(f.obstacle(r.Members), f.survivor(r.Members), f.anyObjection())
 }
 
 // begin begins a round and returns its questions. addresses are the URLs of all members that are

@@ -26,7 +26,7 @@ import (
 )
 
 // Config is the configuration of a Formation. All fields are required, except Expect, Replica, Seed, Restored,
-// LastCaller and OnWait.
+// Objection, LastCaller and OnWait.
 type Config struct {
 	// PeerURLs are the peer URLs of this member, in canonical form and sorted.
 	PeerURLs []string
@@ -49,6 +49,9 @@ type Config struct {
 	// again while all are there. No cluster is founded until it returns the same for all. It must be set for all
 	// founders, or for none.
 	Seed func(ctx context.Context) (string, error)
+	// Objection returns why this member must not begin empty, as the rest of a sentence about it, or "". One objection
+	// stops all founders, but keeps none from joining a cluster. It must not block, and is nil if there is a Seed.
+	Objection func() string
 	// Restored replaces Seed, and names data that an operator has restored. The member then joins no running cluster.
 	Restored string
 	// LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, and when.
@@ -103,14 +106,15 @@ func New(c Config) (*Formation, error) {
 		return nil, err
 	}
 	f.founder, err = newFounder(stored, options{
-		PeerURLs: c.PeerURLs,
-		Expect:   c.Expect,
-		Seeded:   c.Seed != nil || c.Restored != "",
-		Restored: c.Restored,
-		Replica:  c.Replica,
-		NewID:    randomID,
-		Now:      time.Now,
-		Save:     func(s state) error { return store(c.FS, c.Dir, s) },
+		PeerURLs:  c.PeerURLs,
+		Expect:    c.Expect,
+		Seeded:    c.Seed != nil || c.Restored != "",
+		Restored:  c.Restored,
+		Objection: c.Objection,
+		Replica:   c.Replica,
+		NewID:     randomID,
+		Now:       time.Now,
+		Save:      func(s state) error { return store(c.FS, c.Dir, s) },
 	})
 	return f, err
 }

@@ -131,14 +131,17 @@ func (f *founder) propose() error {
 	if f.wantsSeed = f.Seeded && f.problem == ""; f.wantsSeed && busy == "" {
 		f.problem = f.disagreement()
 	}
-	switch {
+	switch objection := f.anyObjection(); {
 	case f.problem != "":
 		return nil
-	case busy != "":
+	case busy != "" && objection == "":
 		f.problem = busy + " waits for the outcome of an earlier bootstrap, or may only join a running cluster"
 		return nil
 	case f.survivor(members) != "":
 		f.problem = f.survivor(members)
+		return nil
+	case objection != "":
+		f.problem = objection
 		return nil
 	case members[0].ID != f.state.ID:
 		f.problem = "it waits for the bootstrap to be started by the member at " + urlsOf(members[:1])
@@ -147,6 +150,32 @@ func (f *founder) propose() error {
 	f.wantsSeed = false
 	r := &record{Cluster: f.NewID(), Members: members, Seed: f.agreement(members)}
 	return f.become(state{ID: f.state.ID, Turn: f.state.Turn, Record: r})
+}
+
+// objection returns the result of Config.Objection.
+func (f *founder) objection() string {
+	if f.Objection == nil {
+		return ""
+	}
+	return f.Objection()
+}
+
+// anyObjection returns the objection of this member, or else that of another one, or "". The choice is always the same,
+// since each new reason is logged.
+func (f *founder) anyObjection() string {
+	if own := f.objection(); own != "" {
+		return "the member at " + f.PeerURLs[0] + " " + own
+	}
+	var others []string
+	for _, s := range f.sights {
+		if s.answer.Reason != "" {
+			others = append(others, "the member at "+s.url+" "+s.answer.Reason)
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return slices.Min(others)
 }
 
 // candidates returns all members without data, sorted by id, and the URL of one that cannot accept

@@ -79,7 +79,7 @@ func (a answer) toWire() *peerpb.FoundResponse {
 		LeaderUrls:   a.Leader,
 		Void:         a.Void,
 		Holds:        a.Holds,
-		Reason:       a.Reason,
+		Reason:       strings.ToValidUTF8(a.Reason, "?"),
 		Promised:     a.Promised,
 		Voted:        a.Voted,
 		Vote:         peerpb.FoundRequest_Verdict(a.Vote),

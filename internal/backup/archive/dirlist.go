@@ -202,13 +202,17 @@ func (d *dir) scanOnce(ctx context.Context, folder, after, end string) (scanned,
 	return scanned{bounds: append(bounds, end)}, nil
 }
 
+// errNoDirectory is wrapped by the error for an archive whose directory is missing. Unlike fs.ErrNotExist, it does not
+// stand for an object that has vanished.
+var errNoDirectory = errors.New("does not exist")
+
 // readNames calls visit for each name in a folder, in any order.
 func (d *dir) readNames(ctx context.Context, folder string, visit func(string)) error {
 	f, err := os.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err = os.Stat(d.root); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("the directory %s does not exist: "+
-				"correct the path, mount its disk, or create it for a new archive", d.root)
+			return fmt.Errorf("the directory %s %w: "+
+				"correct the path, mount its disk, or create it for a new archive", d.root, errNoDirectory)
 		}
 		return err
 	}

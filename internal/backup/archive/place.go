@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -16,6 +17,19 @@ var (
 	// objectLike matches the name of a snapshot or a log, also within the temporary name that a copy gives it.
 	objectLike = regexp.MustCompile(`^([0-9a-f]{16})/.*?(\d{20})-[0-9a-f]{8}-`)
 )
+
+// Empty reports whether the archive has no backups. A directory that does not exist has none, unless its volume is
+// missing.
+func (a *Archive) Empty(ctx context.Context) (bool, error) {
+	if err := a.CheckVolume(ctx); err != nil {
+		return false, err
+	}
+	c, err := a.Load(ctx)
+	if errors.Is(err, errNoDirectory) {
+		return true, nil
+	}
+	return err == nil && len(c.Clusters) == 0, err
+}
 
 // LoadWhole is like Load, but fails if the place evidently does not show all of an archive: its volume is missing, a copy
 // is under way, or it has other files and no cluster.

@@ -33,6 +33,9 @@ type Config struct {
 	Replica         bool
 	ForceNewCluster bool
 	TakeoverWithout []string
+	// Archive and BackupDir are the places of the member's backups. Either may be missing.
+	Archive   *archive.Archive
+	BackupDir string
 	// Restore is the archive with whose newest state a new cluster begins, or nil.
 	Restore         *archive.Archive
 	RestoreRequired bool // a new cluster never begins empty
@@ -40,6 +43,7 @@ type Config struct {
 	FoundingError error
 
 	KeepDamagedMember bool
+	ContainerPID      int
 
 	Version string
 	Release string // the version of a cluster that this member begins

@@ -74,6 +74,12 @@ func (s *Storage) create(ctx context.Context, cfg Config, p Plan) (err error) {
 	if foundsEmpty := n.Start.Index != 0 && n.Fill == nil; foundsEmpty && cfg.FoundingError != nil {
 		return cfg.FoundingError
 	}
+	// With --join or --backup-restore, the backups have had their say already.
+	if p.Action == found && cfg.Restore == nil {
+		if err := awaitEmptyBackups(ctx, cfg, n.New); err != nil {
+			return err
+		}
+	}
 	s.Start = n.Start
 	s.Meta = wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}
 	if s.Log, err = n.create(cfg); err != nil {
@@ -153,6 +159,12 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 	if cfg.Restore != nil && planted.Name == "" {
 		seed = seeds.seed
 	}
+	var objection func() string
+	if cfg.Restore == nil && planted.Name == "" && cfg.Expect > 0 {
+		var stop func()
+		objection, stop = watchBackups(ctx, cfg)
+		defer stop()
+	}
 	var n newMember
 	askToJoin := func(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
 		answer, err := network.Join(ctx, url, r)
@@ -167,6 +179,7 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 		FS:          cfg.Dir.FS,
 		Dir:         cfg.Dir.WALDir(),
 		Seed:        seed,
+		Objection:   objection,
 		Ask:         network.Found,
 		Restored:    planted.Name,
 		LastCaller:  network.LastCaller,

@@ -19,9 +19,13 @@
 //   - What a start finds is durable before the member acts on it. A killed process may have left a
 //     new name or content only in the cache of the kernel. A power cut would undo it later.
 //   - Each step can be interrupted. The next start then continues, or begins again.
+//   - A cluster begins empty only if the archive and the directory of snapshots of each founder are readable, and have
+//     no backup. Until then a founder has no member's files, and joins a cluster that runs. With Config.InitialCluster,
+//     a majority suffices to bootstrap, so only the members that run and have such settings hear an objection.
 //   - A founder begins with the archive only without doubt: the place shows a whole archive with one
-//     newest state, this member has replayed it, none of its members has survived, and all founders
-//     see the same. Until then nothing binds it, so it goes on by itself when the cause is cured.
+//     newest state, this member has replayed it, none of its members has survived, no snapshot of a founder
+//     has later writes of that cluster, and all founders see the same.
+//     Until then nothing binds it, so it goes on by itself when the cause is cured.
 //   - Data that a command has restored for --join found a cluster only with equal data, and never join one.
 //   - A directory that the command rejoin has prepared joins only the recorded cluster, whatever the flags say.
 //

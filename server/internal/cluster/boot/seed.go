@@ -29,7 +29,8 @@ const (
 // agree on it: only the data name the members that may have survived. One goroutine at a time may use it.
 type seeder struct {
 	Config
-	began time.Time
+	backups backups
+	began   time.Time
 
 	// state describes the file at path. It is zero if there is none.
 	state replay.State
@@ -50,7 +51,12 @@ type seeder struct {
 }
 
 func newSeeder(c Config) *seeder {
-	return &seeder{Config: c, began: time.Now(), silent: map[string]time.Time{}}
+	return &seeder{
+		Config:  c,
+		backups: newBackups(c),
+		began:   time.Now(),
+		silent:  map[string]time.Time{},
+	}
 }
 
 // path returns the name of the replayed data file.
@@ -96,7 +102,7 @@ func (c *seeder) look(ctx context.Context) (string, error) {
 		case err != nil:
 			return "", err
 		case quiet:
-			return end.String(), nil
+			return end.String(), c.laterSnapshot(ctx)
 		case c.seen.changed:
 			return "", fmt.Errorf("%s still changes, so a cluster writes it, or a copy is under way: wait for the copy, "+
 				"or give this cluster another --backup-url", c.Restore.Location)
@@ -117,7 +123,13 @@ func (c *seeder) mayBeginEmpty(ctx context.Context) error {
 	case len(c.seen.origins) > 0:
 		return fmt.Errorf(doubt, c.Restore.Location, "")
 	}
-	return c.awaitGone(ctx)
+	if err := c.awaitGone(ctx); err != nil {
+		return err
+	}
+	if objection := c.backups.objectionOfDir(ctx); objection != "" {
+		return fmt.Errorf("%s is empty, and the member %s", c.Restore.Location, objection)
+	}
+	return nil
 }
 
 // sight is the last listing that had any cluster.

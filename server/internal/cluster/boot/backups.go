@@ -1,0 +1,233 @@
+package boot
+
+// This file keeps a cluster from beginning empty beside a backup.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/server/backup"
+)
+
+// stillLooking is the objection of a member until it has seen its backups.
+const stillLooking = "has not seen yet whether it has backups"
+
+// backups are the places in which a member without data may find those of an earlier cluster. One goroutine at a time
+// may use them.
+type backups struct {
+	Config
+	dir backup.Directory
+}
+
+func newBackups(c Config) backups { return backups{c, backup.NewDirectory(c.BackupDir)} }
+
+// hasBackupSettings reports whether the member has a place for backups.
+func (c Config) hasBackupSettings() bool { return c.Archive != nil || c.BackupDir != "" }
+
+// objection returns why the member must not begin empty, or "". The text continues a sentence about the member.
+func (b backups) objection(ctx context.Context) string {
+	if text := b.objectionOfDir(ctx); text != "" || b.Archive == nil {
+		return text
+	}
+	switch empty, err := b.Archive.Empty(ctx); {
+	case err != nil:
+		return unreadable("--backup-url", err)
+	case !empty:
+		return b.besideBackup("--backup-url " + b.Archive.Location)
+	}
+	return ""
+}
+
+// objectionOfDir is like objection, for the scheduled snapshots alone.
+func (b backups) objectionOfDir(ctx context.Context) string {
+	if b.BackupDir == "" {
+		return ""
+	}
+	switch saved, err := b.dir.List(ctx); {
+	case err != nil:
+		return unreadable("--backup-dir", err)
+	case len(saved) > 0:
+		return b.besideBackup("--backup-dir " + b.BackupDir)
+	}
+	return ""
+}
+
+func unreadable(flag string, err error) string {
+	return fmt.Sprintf("must not begin empty while it cannot see whether %s has backups: %v", flag, err)
+}
+
+// besideBackup returns the objection for a place that has backups, with the two ways out.
+func (c Config) besideBackup(place string) string {
+	away := "move them away"
+	if c.ContainerPID != 0 { // The image has no shell.
+		away = "remove them (with Helm, delete the claims backups-*, and then the pods)"
+	}
+	return fmt.Sprintf("must not begin empty, because %s has backups. If a data volume is only not mounted, mount it. "+
+		"To restore the backups, %s. To begin empty, %s, or give this cluster a place of its own",
+		place, c.howToRebuild(), away)
+}
+
+// howToRebuild returns the steps of a rebuild from the backups of this member.
+func (c Config) howToRebuild() string {
+	if c.ContainerPID != 0 {
+		return fmt.Sprintf("run `coordd rebuild --dry-run --from-pid %d` in the container of that member, and give all "+
+			"members the order that it prints (docs/recovery.md#rebuild-at-the-start)", c.ContainerPID)
+	}
+	return "stop all members, run `coordd rebuild` with the settings of that member on its machine, start it, " +
+		"and run `coordd rejoin` on the others"
+}
+
+// laterSnapshot returns an error if a scheduled snapshot provably has later writes than the replayed state.
+func (c *seeder) laterSnapshot(ctx context.Context) error {
+	if c.BackupDir == "" {
+		return nil
+	}
+	at := c.state.Position
+	path, err := c.backups.dir.After(ctx, at.Origin, at.Index, c.state.Revision)
+	if err != nil {
+		// Nobody may be there to repair the directory, and it proves nothing.
+		c.Logger.Warn("cannot see whether --backup-dir has later writes than the archive", zap.Error(err))
+	}
+	if path == "" {
+		return ctx.Err()
+	}
+	return fmt.Errorf("its snapshot %s has later writes than the archive. To keep them, %s. "+
+		"To give them up, move the snapshots out of --backup-dir", path, c.howToRebuild())
+}
+
+// watchBackups looks at the backups again and again, until stop is called. objection returns the last result of
+// [backups.objection]. It never waits, so a member can join a cluster while its bucket is down.
+func watchBackups(ctx context.Context, c Config) (objection func() string, stop func()) {
+	if !c.hasBackupSettings() {
+		return func() string { return "" }, func() {}
+	}
+	var last atomic.Value
+	last.Store(stillLooking)
+	ctx, cancel := context.WithCancel(ctx)
+	var looking sync.WaitGroup
+	looking.Go(func() {
+		for b, began := newBackups(c), time.Now(); ctx.Err() == nil; {
+			if text := b.objection(ctx); ctx.Err() == nil {
+				last.Store(text)
+			}
+			// The longer the member waits, the less often it lists the archive.
+			_ = backoff.Sleep(ctx, min(max(time.Since(began)/10, c.Tick), goneAfter))
+		}
+	})
+	return func() string { return last.Load().(string) }, func() { cancel(); looking.Wait() }
+}
+
+// awaitEmptyBackups returns when the initial member n of Config.InitialCluster may create its files: no member that
+// answers has backups, or its cluster runs already. Meanwhile it tells the others of its own backups.
+func awaitEmptyBackups(ctx context.Context, c Config, n datadir.New) (err error) {
+	if !c.hasBackupSettings() {
+		return nil
+	}
+	objection, stopWatching := watchBackups(ctx, c)
+	defer stopWatching()
+	stop := c.Network.Answer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+		self := &peerpb.FoundingMember{Id: uint64(n.Self), PeerUrls: c.PeerURLs}
+		return &peerpb.FoundResponse{Member: self, Reason: strings.ToValidUTF8(objection(), "?")}, nil
+	})
+	defer func() { err = errors.Join(err, stop()) }()
+
+	var logged string
+	for began := time.Now(); ; {
+		reason := c.reasonToWait(ctx, n, objection)
+		if reason == "" {
+			return ctx.Err()
+		}
+		if c.OnWait != nil {
+			c.OnWait(errtext.EmptyWaits + ": " + reason)
+		}
+		// A usual first start waits for a moment, too.
+		if reason != logged && ctx.Err() == nil && time.Since(began) >= c.ElectionTimeout {
+			logged = reason
+			c.Logger.Warn("this member has no data and waits for a cluster", zap.String("reason", reason))
+		}
+		if backoff.Sleep(ctx, c.Tick) != nil {
+			return fmt.Errorf("stopped before this member had a cluster: %w; it has waited because %s", ctx.Err(), reason)
+		}
+	}
+}
+
+// initialPeer is what another initial member has answered.
+type initialPeer struct {
+	// info is nil unless it has files, and confirmed is set if a leader has confirmed that answer.
+	info      *peerpb.InfoResponse
+	confirmed bool
+	objection string
+}
+
+// askInitialPeer asks another initial member about its cluster, or else about its backups.
+func (c Config) askInitialPeer(ctx context.Context, url string) (initialPeer, error) {
+	to := ask.Address{URL: url}
+	info, err := c.Network.Info(ctx, to, &peerpb.InfoRequest{})
+	if err != nil {
+		answer, err := c.Network.Found(ctx, to, &peerpb.FoundRequest{})
+		return initialPeer{objection: answer.GetReason()}, err
+	}
+	if info.Leader != 0 {
+		if confirmed, err := c.Network.Info(ctx, to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
+			return initialPeer{info: confirmed, confirmed: true}, nil
+		}
+	}
+	return initialPeer{info: info}, nil
+}
+
+// reasonToWait asks the other initial members once, and returns why n must not create its files yet, or "".
+func (c Config) reasonToWait(ctx context.Context, n datadir.New, objection func() string) string {
+	var others []string
+	for _, m := range n.Members {
+		if m.ID != n.Self {
+			others = append(others, m.PeerURLs...)
+		}
+	}
+	var objections []string
+	var withData string
+	for _, a := range ask.All(ctx, 2*c.ElectionTimeout, others, c.askInitialPeer) {
+		switch info := a.Value.info; {
+		case a.Value.confirmed && member.ID(info.ClusterId) == n.Cluster && lists(info, n.Self):
+			// Package splitbrain decides whether this member is new there, or has lost its files.
+			return ""
+		case a.Value.confirmed:
+			withData = fmt.Sprintf("the member at %s serves cluster %v, which does not list this member. "+
+				"To join it, stop this member, and run `coordd rejoin` with its settings", a.To, member.ID(info.ClusterId))
+		case info != nil && !info.Blank && withData == "":
+			withData = fmt.Sprintf("the member at %s has data, but no leader: start the members that are down. "+
+				"If all run, `coordd doctor` names the next step", a.To)
+		case a.Value.objection != "":
+			objections = append(objections, "the member at "+a.To+" "+a.Value.objection)
+		}
+	}
+	if own := objection(); own != "" {
+		objections = slices.Insert(objections, 0, "the member at "+c.PeerURLs[0]+" "+own)
+	}
+	switch {
+	case len(objections) == 0:
+		return ""
+	case withData != "": // Those data may be newer than any backup.
+		return withData
+	}
+	return objections[0]
+}
+
+// lists reports whether the cluster of a member has the member id.
+func lists(info *peerpb.InfoResponse, id member.ID) bool {
+	return slices.ContainsFunc(info.Members, func(m *rpcpb.Member) bool { return member.ID(m.ID) == id })
+}
