@@ -41,6 +41,7 @@ func (n *Node) newAdmission() (*admission.Controller, error) {
 		Listens:            c.network.listens && !c.NewPeerPorts,
 		Guesser:            c.Guesser,
 		Leader:             n.Leader,
+		Position:           n.position,
 		Logger:             n.lg,
 	})
 }

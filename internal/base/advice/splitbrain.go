@@ -64,6 +64,8 @@ const (
 const (
 	// VoterBehind is a voter that lacks committed entries, and so must not lead.
 	VoterBehind Kind = "voter-behind"
+	// VoterMoved is a voter that may be a clone, and so must not vote before it knows the committed entries.
+	VoterMoved Kind = "voter-moved"
 	// LearnerBehind is a learner that lacks committed entries.
 	LearnerBehind Kind = "learner-behind"
 	// MemberRemoved is a running member that its cluster has removed.
@@ -184,6 +186,7 @@ func splitBrainRows() []row {
 		conflictRow(ContestedByStranded, Conflict.strandedLine, Conflict.displacedSteps),
 
 		conflictRow(VoterBehind, Conflict.behindLine, nil),
+		conflictRow(VoterMoved, Conflict.movedLine, nil),
 		// A learner never campaigns, so coordd overrule would change nothing.
 		{kind: LearnerBehind, remedy: says(". If the voters work and this lasts, run coordd doctor")},
 		conflictRow(MemberRemoved, Conflict.removedLine, nil),
@@ -412,6 +415,10 @@ func (c Conflict) displacedSteps() []Step {
 
 func (c Conflict) behindLine() string {
 	return ". If they are lost for good, give up these entries with " + c.overrule()
+}
+
+func (c Conflict) movedLine() string {
+	return ". If you cannot, and no other copy of this member's data directory has run since, let it vote with " + c.overrule()
 }
 
 func (c Conflict) removedLine() string { return "; to use this server again, run " + c.rejoin() }

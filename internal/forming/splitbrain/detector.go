@@ -54,6 +54,8 @@ type Options struct {
 
 	// Self returns the peer info of this member, without the fields that Detector.Info sets.
 	Self func() *peerpb.InfoResponse
+	// Position returns the end of the log of this member.
+	Position func() *coorddpb.LogPosition
 	// Quiet returns how long the peer listeners have been waiting for their first connection, or 0 after it.
 	Quiet func() time.Duration
 	// Settled reports whether this member has a leader and is connected to all others.
@@ -77,6 +79,7 @@ type Detector struct {
 	o             Options
 	process       uint64
 	callers       callers
+	seat          seat
 	state         atomic.Pointer[state]
 	refuted       atomic.Pointer[leadership] // the last leader whose log has contradicted the History
 	unverified    atomic.Pointer[leadership] // the leader whose History the next round compares with ours, see trusts
@@ -134,6 +137,7 @@ func New(o Options) (*Detector, error) {
 		began:         time.Now(),
 	}
 	det.choice.Store(rec.Choice)
+	det.seat.held.Store(o.Fresh) // facts.withoutLog decides for it
 	det.reminders.Interval = 30 * time.Second
 	det.notices.Interval = time.Minute
 	det.failures.Interval = time.Minute
@@ -359,6 +363,10 @@ func (det *Detector) conclude(answers []answer) error {
 		d.reason = problem{}
 		d.floor = 0
 	}
+	if moved := det.updateSeat(f); moved.exists() && d.verdict < Wait {
+		d.verdict = Join
+		d.reason = moved
+	}
 	old := det.state.Load()
 	next := &state{
 		decision:    d,
@@ -385,6 +393,9 @@ func (det *Detector) conclude(answers []answer) error {
 	if d.verdict < Wait && !det.admitted {
 		det.admitted = true
 		close(det.open)
+		if !det.Seated() {
+			det.Wake() // the next round asks for a mark
+		}
 	}
 	det.report(old.decision, d)
 	return nil
@@ -461,9 +472,13 @@ func (det *Detector) updateRecord(f facts, d decision) {
 		} else if r.Kind != d.reason.kind && sameIdentity(r.Conflict.Info, d.conflict.Info) {
 			r.explain(d.reason)
 		}
+	case d.reason.kind == advice.VoterMoved:
+		r.Conflict = nil
+		r.Floor = d.floor
+		r.explain(d.reason)
 	case d.verdict == Join &&
 		(r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(det.began) > startupGrace):
-		if r.Floor == 0 || r.Conflict != nil || r.Reason == "" {
+		if r.Floor == 0 || r.Conflict != nil || r.Reason == "" || r.moved() {
 			r.Conflict = nil
 			r.Floor = d.floor
 			r.explain(d.reason)
@@ -510,7 +525,7 @@ func (det *Detector) overrulePending() bool {
 // applyOverrule carries out an order of Overrule, and reports whether it has done so. It deletes the order first, so
 // that it never applies to a later conflicting cluster.
 func (det *Detector) applyOverrule() bool {
-	if det.admitted && !det.rec.barred() || !det.overrulePending() {
+	if det.admitted && !det.rec.overrulable() || !det.overrulePending() {
 		return false
 	}
 	if err := det.o.FS.Remove(filepath.Join(det.o.Dir, overruleFile)); err != nil {
@@ -533,6 +548,9 @@ func (det *Detector) applyOverrule() bool {
 		id, _ := f.sideOf(det.rec.Conflict.Info)
 		det.overrule(id)
 		det.rec.forgetConflict(f)
+	} else if det.rec.moved() {
+		det.seat.held.Store(true)
+		det.rec.forgetConflict(det.facts(nil))
 	} else if det.rec.Floor != 0 {
 		det.noFloor = true
 		det.rec.Floor = 0
@@ -594,7 +612,7 @@ func (det *Detector) pause(ctx context.Context) {
 			// Ask at once. A removed member may notice only that its connections end, and its clients wait until it
 			// knows why.
 			return
-		case !settled || newTerm || s.decision != (decision{}) || s.answering > 0 || !det.removedAt.IsZero():
+		case !settled || !det.Seated() || newTerm || s.decision != (decision{}) || s.answering > 0 || !det.removedAt.IsZero():
 			due = det.o.ElectionTimeout
 		}
 		if time.Since(begin) >= due {

@@ -55,6 +55,7 @@
 //   - Floor: the highest index that other members of our side had committed when this member started. With a shorter
 //     log, the member votes but does not campaign.
 //   - Barred: a member that must not lead, because it is quarantined or has a floor. [Overrule] ends either.
+//   - Moved, mark, seated: see below.
 //
 // # Invariants
 //
@@ -80,8 +81,32 @@
 //     counts as an answer in each later decision.
 //   - No verdict changes the WAL or the data file.
 //
-// Sides that cannot reach each other cannot know of each other, and neither can duplicates. So a copy that has never
-// met its original acts as a member that has moved.
+// Sides that cannot reach each other cannot know of each other, and neither can duplicates.
+//
+// # Moved members
+//
+// A member has moved if no stored peer URL reaches its process. It cannot be told from a clone whose original is down,
+// and a clone lacks the entries that its original has acknowledged since. With its vote, a member without these entries
+// could become the leader. So at each start, a member with a log ignores all messages of Raft and does not campaign,
+// until it is reached at a stored URL (see [Detector.Probed]) or has a mark. A mark is one of these positions:
+//
+//   - The end of the log of a leader that has confirmed its quorum. The member is not part of that quorum, since it
+//     ignores the leader, so it cannot keep a deposed leader in office.
+//   - The most up-to-date end among the logs of all other voters. With two voters or more, each committed entry is on
+//     one of them. The only voter has no others, and never waits.
+//
+// By Raft's election restriction, a log that is as up to date as a mark has all entries that were committed before the
+// answers. So a member with a mark acts as if its log ended there: it ignores earlier terms, and votes only for
+// candidates whose logs reach the mark. That also excludes a second leader in a term in which the original has elected
+// one, because that leader has added an entry of its term. When its own log reaches the mark, the member is seated: it
+// votes and campaigns like any other.
+//
+// Nothing of this is stored, so a moved member that restarts needs a new mark. That ends when it has stored its new
+// address, which it proposes only after it has caught up with a leader. The entry with the address follows all that
+// the original has acknowledged, and is committed without the original, so each later leader has those entries.
+//
+// Without a leader and with a voter down, there is no mark, and only [Overrule] seats the member. The rule also trusts
+// an address that an operator has stored, an old disk at the address in its own data, and clones of a majority.
 //
 // # Files
 //

@@ -22,7 +22,7 @@ type leadership struct{ member, term uint64 }
 // Floor returns the index that the log must have reached before this member campaigns.
 func (det *Detector) Floor() uint64 {
 	s := det.state.Load()
-	if s.verdict >= Wait {
+	if s.verdict >= Wait || !det.Seated() {
 		return math.MaxUint64
 	}
 	return s.floor
@@ -59,6 +59,9 @@ func (det *Detector) Filter(msgs []*raftpb.Message, term func() uint64) []*raftp
 	s := det.state.Load()
 	if s.verdict >= Wait {
 		return nil
+	}
+	if !det.Seated() {
+		msgs = slices.DeleteFunc(msgs, det.outdated)
 	}
 	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
 		if last := det.refuted.Load(); s.forked[m.GetFrom()] || last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {

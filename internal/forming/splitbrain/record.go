@@ -53,11 +53,17 @@ func (r record) Check() error {
 // barred reports whether the record bars its member from leading, by a quarantine or a floor.
 func (r record) barred() bool { return r.quarantined() || r.Floor != 0 }
 
+// moved reports whether the record is that of a moved member that waits for a mark.
+func (r record) moved() bool { return r.Kind == advice.VoterMoved }
+
+// overrulable reports whether an order of Overrule has an effect.
+func (r record) overrulable() bool { return r.barred() || r.moved() }
+
 // quarantined reports whether the record quarantines its member. An order of Overrule then leaves the floor alone.
 func (r record) quarantined() bool { return r.Original != "" || r.Conflict != nil }
 
-// forgetConflict ends the quarantine for a conflicting cluster. The floor remains, because it stands for writes of our
-// own side.
+// forgetConflict ends the quarantine for a conflicting cluster, or the wait for a mark. The floor remains, because it
+// stands for writes of our own side.
 func (r *record) forgetConflict(f facts) {
 	r.Conflict = nil
 	r.explain(problem{})
@@ -212,7 +218,7 @@ func Diverged(files vfs.FS, a, b string) (term uint64, err error) {
 	return 0, errors.Join(errA, errB)
 }
 
-// ErrNotBarred is returned by Overrule for a member that is not quarantined and has no floor.
+// ErrNotBarred is returned by Overrule for a member that is not quarantined, has no floor, and waits for no mark.
 var ErrNotBarred = errors.New("the member does not stand aside")
 
 // Bar says why a member is barred.
@@ -246,7 +252,7 @@ func loadBarred(files vfs.FS, dir string) (r record, bar Bar, err error) {
 	if r, err = load(files, dir); err != nil {
 		return r, bar, err
 	}
-	if !r.barred() {
+	if !r.overrulable() {
 		return r, bar, ErrNotBarred
 	}
 	bar.Kind, bar.Reason = r.explanation()
@@ -285,7 +291,7 @@ func WasRemoved(files vfs.FS, dir string) bool {
 func Barred(files vfs.FS, dir string) bool {
 	r, err := load(files, dir)
 	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
-		return r.quarantined() && r.Floor != 0
+		return (r.quarantined() || r.moved()) && r.Floor != 0
 	}
 	return err != nil || r.barred()
 }

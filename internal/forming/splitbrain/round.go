@@ -146,10 +146,17 @@ func (det *Detector) ask(ctx context.Context, f facts, q question) answer {
 		det.callers.add(a.URL, false, false)
 	}
 	matters := sameSide && (f.fresh || slices.Contains(a.Info.Removed, f.self.MemberId)) || !sameSide && f.claimsOurPlace(f.withLineage(a), id)
-	if matters && hasLeader(a) {
-		if c, err := det.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
+	// The first round asks for no mark, because a usual start must not wait for one.
+	seeksMark := sameSide && det.admitted && !det.Seated()
+	r = &peerpb.InfoRequest{
+		Confirmed: matters && hasLeader(a) || seeksMark && leads(a),
+		Report:    seeksMark,
+		Routine:   seeksMark,
+	}
+	if r.Confirmed || r.Report {
+		if c, err := det.askOnce(ctx, q.to, r); err == nil {
 			a.Info = c
-			a.Confirmed = true
+			a.Confirmed = r.Confirmed
 		}
 	}
 	return a

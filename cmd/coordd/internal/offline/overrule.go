@@ -26,6 +26,8 @@ const overruleHelp = "A member stands aside (it quarantines itself) if another c
 	"and the \"omitted\" restore points or the \"reason\".\n\n" +
 	"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
 	"machine of the copy, which then takes its place.\n\n" +
+	"A member at a new address does not vote while there is no leader and another voter is down, because it may be a clone.\n" +
+	"If it has only moved, this command lets it vote.\n\n" +
 	"If a member logs that it waits for a leader with entries that it lacks, this command gives up those " +
 	"entries instead,\nwhich can include acknowledged writes. It does not ask, so run it with --dry-run first."
 
@@ -81,14 +83,16 @@ func NewOverrule(s *Settings) *cobra.Command {
 		if bar.Kind == advice.QuarantinedEmpty {
 			cmd.PrintErrln("Warning: " + emptyWins)
 		}
-		if floor != 0 {
+		if bar.Kind == advice.VoterMoved {
+			cmd.PrintErrln("Warning: " + movedVotes)
+		} else if floor != 0 {
 			cmd.PrintErrln(floorWarning(floor, floorKept))
 		}
 		var choice *archivedChoice
 		if successor != 0 {
 			choice = awaitChoice(cmd.Context(), dir, earlier, successor)
 		}
-		if !isCopy {
+		if !isCopy && bar.Kind != advice.VoterMoved {
 			defer s.noteNext(cmd, "Note: prefer `coordd rebuild` to recover, and `coordd rejoin` to moving files. "+
 				"Both compare the data first, and keep the old files.")
 		}

@@ -21,6 +21,9 @@ type overrulePreview struct {
 const emptyWins = "This member has started empty, so its cluster would serve none of the data of the other one. " +
 	"To keep these data, stop this member, and run `coordd rejoin` instead."
 
+// movedVotes is the consequence of an order for a moved member.
+const movedVotes = "If this member is a clone or an old copy, its vote can discard writes that its original has acknowledged."
+
 // mayBeReplaced reports whether the other cluster may have been restored from that of the member.
 func (p overrulePreview) mayBeReplaced() bool {
 	return p.kind != advice.QuarantinedForPredecessor && p.kind != advice.QuarantinedForEmpty
@@ -28,6 +31,9 @@ func (p overrulePreview) mayBeReplaced() bool {
 
 // effects returns a paragraph for each consequence of the order.
 func (p overrulePreview) effects() (all []string) {
+	if p.kind == advice.VoterMoved {
+		return []string{movedVotes}
+	}
 	if p.kind == advice.QuarantinedEmpty {
 		all = append(all, emptyWins)
 	}

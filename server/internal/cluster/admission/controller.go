@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -49,8 +50,9 @@ type Options struct {
 	Listens    bool             // other members may know an address at which this one listens
 	Guesser    *ownaddr.Guesser // nil if no URL is a guess
 
-	Leader func() uint64 // returns the leader, or 0 if there is none or this member is withdrawn
-	Logger *zap.Logger
+	Leader   func() uint64                // returns the leader, or 0 if there is none or this member is withdrawn
+	Position func() *coorddpb.LogPosition // returns the end of the log
+	Logger   *zap.Logger
 }
 
 func (o Options) electionTimeout() time.Duration { return o.Tick * time.Duration(o.ElectionTicks) }
@@ -175,6 +177,7 @@ func (ac *Controller) newDetector() (*splitbrain.Detector, error) {
 		Listens:         ac.o.Listens,
 		Committed:       committed,
 		Self:            ac.peerInfo,
+		Position:        ac.o.Position,
 		Quiet:           ac.quiet,
 		Settled:         ac.settled,
 		Configured:      ac.configured,
@@ -225,6 +228,7 @@ func (ac *Controller) Loops() []Loop {
 	}
 	loops := []Loop{
 		{"split-brain", ac.Detector.Run},
+		{"probe-home", ac.probeHome},
 		{"raft", ac.runRaft},
 		{"first-election", ac.firstElection},
 		{"advertise", ac.advertise},

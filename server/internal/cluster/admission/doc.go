@@ -22,6 +22,7 @@
 // A member that starts at a new address stores it in the cluster. The stored address stays if the others still reach
 // it there, if the member cannot reach itself at the new one, or if a local address would replace one in the network.
 // For a guessed address, package internal/forming/ownaddr decides when the member gives up the stored one.
+// After each start, the member also tests whether a stored address reaches it, because a moved member may be a clone.
 //
 // # Goroutines and locks
 //
