@@ -34,7 +34,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 			return fail(stderr, err)
 		}
 	} else if cmd, _, err := root.Find(args); err != nil || cmd == root {
-		if args[0] == "restore" {
+		if args[0] == "restore" || args[0] == "recover" {
 			return fail(stderr, fmt.Errorf("%q is not a valid flag or command; %s", args[0], waysToRestore))
 		}
 		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], cliargs.Similar(root, args[0])))

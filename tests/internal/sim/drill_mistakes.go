@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
-	offline "github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -30,7 +32,7 @@ var mistakes = []struct {
 	{"all members are cloned", func(d *drill) { d.clones(d.all()...) }},
 	{"a member starts without its WAL directory", (*drill).lostWAL},
 	{"addresses change", (*drill).newAddresses},
-	{"the others return after recover", func(d *drill) { d.succeed(d.byRecover) }},
+	{"the others return after a rebuild", func(d *drill) { d.succeed(d.byRecover) }},
 	{"the others return after a restore", func(d *drill) { d.succeed(d.byRestore) }},
 	{"the others return after --force-new-cluster", func(d *drill) { d.succeed(d.byForce) }},
 	{"members change while a disk hangs", (*drill).hangingDisk},
@@ -208,14 +210,19 @@ func (d *drill) succeed(by func(*member)) {
 
 func (d *drill) backup() string { return filepath.Join(d.dir, "backup.db") }
 
+// byRecover rebuilds a cluster of one from the files of a member. It reaches nobody, and overrides all refusals.
 func (d *drill) byRecover(m *member) {
-	dir := datadir.Dir{Root: m.dataDir(m.lives)} // the tool replaces a member only if its WAL is in the data directory
-	d.must(errors.Join(m.moveDisk(m.mem, vfs.OS()), os.Rename(m.walDir(), dir.WALDir())))
-	// Without Force, the tool would call the other members over the real network.
-	r := offline.Recovery{To: dir, Force: true}
-	_, _, err := r.Run(context.Background())
+	d.must(m.moveDisk(m.mem, vfs.OS()))
+	_, err := rebuild.Rebuild(context.Background(), rebuild.Machine{
+		Dir:      datadir.Dir{Root: m.dataDir(m.lives), WAL: m.walDir()},
+		Name:     m.name,
+		PeerURLs: []string{m.url},
+		Network: probecases.Running(func(context.Context, string) (*peerpb.InfoResponse, error) {
+			return nil, errors.New("down")
+		}),
+	}, rebuild.Options{Force: true, KeepLeases: true, Voters: 1})
 	m.set(func() { m.mem = simfs.NewMem() })
-	d.must(errors.Join(err, os.Rename(dir.WALDir(), m.walDir()), m.moveDisk(vfs.OS(), m.mem)))
+	d.must(errors.Join(err, m.moveDisk(vfs.OS(), m.mem)))
 }
 
 func (d *drill) byRestore(m *member) {
