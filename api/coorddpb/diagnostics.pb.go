@@ -519,7 +519,9 @@ type Waiting struct {
 	// or if it waits with an order.
 	Position *LogPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// order is the value of its --rebuild, if it waits because of that.
-	Order         string `protobuf:"bytes,3,opt,name=order,proto3" json:"order,omitempty"`
+	Order string `protobuf:"bytes,3,opt,name=order,proto3" json:"order,omitempty"`
+	// empty is true if its data directory has no data. False may also mean that this is unknown.
+	Empty         bool `protobuf:"varint,4,opt,name=empty,proto3" json:"empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -573,6 +575,13 @@ func (x *Waiting) GetOrder() string {
 		return x.Order
 	}
 	return ""
+}
+
+func (x *Waiting) GetEmpty() bool {
+	if x != nil {
+		return x.Empty
+	}
+	return false
 }
 
 // LogPosition is the last entry of a Raft log. Positions order data only if they have the same
@@ -4277,11 +4286,12 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\awaiting\x18\x06 \x01(\v2\x16.coordd.native.WaitingR\awaiting\x12!\n" +
 	"\fsilence_kind\x18\a \x01(\tR\vsilenceKind\"\x1f\n" +
 	"\tErrorKind\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\"o\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\"\x85\x01\n" +
 	"\aWaiting\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x126\n" +
 	"\bposition\x18\x02 \x01(\v2\x1a.coordd.native.LogPositionR\bposition\x12\x14\n" +
-	"\x05order\x18\x03 \x01(\tR\x05order\"r\n" +
+	"\x05order\x18\x03 \x01(\tR\x05order\x12\x14\n" +
+	"\x05empty\x18\x04 \x01(\bR\x05empty\"r\n" +
 	"\vLogPosition\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +

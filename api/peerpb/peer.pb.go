@@ -2143,7 +2143,9 @@ type JoinRequest struct {
 	Replica bool `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
 	// replaces is the former id of a member whose files are damaged, or 0. The new member gets its
 	// role, and is refused if the cluster lists neither id.
-	Replaces      uint64 `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	Replaces uint64 `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	// name is the name of the new member. Release 0.9.0 neither sends nor checks it.
+	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2211,6 +2213,13 @@ func (x *JoinRequest) GetReplaces() uint64 {
 		return x.Replaces
 	}
 	return 0
+}
+
+func (x *JoinRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 // JoinResponse is the response to a JoinRequest.
@@ -2681,13 +2690,14 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\fFoundingSeed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05doubt\x18\x02 \x01(\tR\x05doubt\x12#\n" +
-	"\rsession_rules\x18\x03 \x01(\rR\fsessionRules\"\x86\x01\n" +
+	"\rsession_rules\x18\x03 \x01(\rR\fsessionRules\"\x9a\x01\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\rR\x05level\x12\x18\n" +
 	"\areplica\x18\x04 \x01(\bR\areplica\x12\x1a\n" +
-	"\breplaces\x18\x05 \x01(\x04R\breplaces\"\x97\x01\n" +
+	"\breplaces\x18\x05 \x01(\x04R\breplaces\x12\x12\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\"\x97\x01\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12,\n" +
