@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -101,6 +102,7 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 	} else {
 		members, err = s.n.Members.changes.Admit(ctx, membership.Applicant{
 			ID:         r.Id,
+			Name:       claimedName(info, r.Name),
 			PeerURLs:   r.PeerUrls,
 			Replica:    r.Replica,
 			NeedsPlace: s.n.Users().Enabled && !peer.Certified(ctx) && !s.n.rebuildAwaits(ctx, info, r.PeerUrls),
@@ -117,6 +119,16 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
 	return &peerpb.JoinResponse{ClusterId: s.n.clusterID, Members: members, Predecessor: info.Predecessor}, nil
+}
+
+// claimedName returns the name that must be free for a new member. It returns "" if several voters had that name before
+// a rebuild, because all of them must be able to rejoin.
+func claimedName(info *peerpb.InfoResponse, name string) string {
+	former := slices.Clone(info.GetPredecessor().GetRebuild().GetVoters())
+	if len(slices.DeleteFunc(former, func(v *coorddpb.FormerVoter) bool { return v.GetName() != name })) > 1 {
+		return ""
+	}
+	return name
 }
 
 // rebuildAwaits reports whether an unfinished rebuild waits for a voter with these peer URLs. After a rebuild on new

@@ -24,7 +24,9 @@ var (
 
 // Applicant is a member without data that asks to be added.
 type Applicant struct {
-	ID       uint64
+	ID uint64
+	// Name must be free, see the package comment. It is not checked if it is empty.
+	Name     string
 	PeerURLs []string
 	Replica  bool
 	// NeedsPlace admits it only in the place of a listed member: one that an operator has announced with
@@ -38,8 +40,8 @@ type Applicant struct {
 // If the new member has the address of an old one, that one has lost its files or has never started, and the new member
 // takes its place. The old member is removed before the new one gets a vote, so the quorum does not grow meanwhile. A
 // healthy member is never removed: the new member itself must answer at all peer URLs of the old one, and the
-// leader must have no connection to the old one. The names of members have no influence. If the old member
-// was to have no vote, the new one gets none. A replica and a voter never take each other's place.
+// leader must have no connection to the old one. If the old member was to have no vote, the new one gets none. A read
+// replica and a voter never take each other's place.
 //
 // If Admit is interrupted, the new member calls it again, with the same id.
 func (c *Changes) Admit(ctx context.Context, a Applicant) ([]*rpcpb.Member, error) {
@@ -72,6 +74,10 @@ func (c *Changes) Admit(ctx context.Context, a Applicant) ([]*rpcpb.Member, erro
 			rest = append(rest, m)
 		}
 	}
+	nameTaken := c.names.check(a.Name, rest)
+	if nameTaken != nil && !slices.ContainsFunc(lost, func(m *member.Member) bool { return m.Name == a.Name }) {
+		return nil, nameTaken
+	}
 	if a.NeedsPlace && len(lost) == 0 {
 		return nil, ErrNotAnnounced
 	}
@@ -88,8 +94,14 @@ func (c *Changes) Admit(ctx context.Context, a Applicant) ([]*rpcpb.Member, erro
 		return nil, fmt.Errorf("the read replica %v has the address of this member: start it with --replica, "+
 			"or first run \"coordd member remove %[1]v\" to make it a voter", lost[i].ID)
 	}
-	if a.NeedsPlace { // if the old member were removed first, a second attempt would find no place
-		return c.Readmit(ctx, uint64(lost[max(voter, 0)].ID), id, urls)
+	c.names.reserve(member.ID(id), a.Name, set)
+	// If the old member were removed first, a second attempt would find no place, or no right to its shared name.
+	if a.NeedsPlace || nameTaken != nil {
+		old := uint64(lost[max(voter, 0)].ID)
+		if err := c.addSuccessor(ctx, old, id, replica); err != nil {
+			return nil, err
+		}
+		return c.Readmit(ctx, old, id, urls)
 	}
 	vote := !replica && (len(lost) == 0 || voter >= 0)
 	if err := c.checkAdd(rest); err != nil && vote { // do not remove a member if no other one can be added yet
@@ -107,7 +119,7 @@ func (c *Changes) Admit(ctx context.Context, a Applicant) ([]*rpcpb.Member, erro
 		AutoPromote: vote,
 		IsReplica:   replica,
 	}
-	_, members, err := c.add(ctx, joiner)
+	_, members, err := c.add(ctx, joiner, a.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -139,3 +139,60 @@ func TestInterruptedAdmissionKeepsPlace(t *testing.T) {
 		}
 	}
 }
+
+// Member 1 leads, and member 3 at http://3:2380 is not connected. The applicants ask one after another, and none of them
+// starts in between.
+func TestNamesAndRolesOfNewMembers(t *testing.T) {
+	at := func(host string) []string { return []string{"http://" + host + ":2380"} }
+	for name, c := range map[string]struct {
+		names      string // of the members 1 to 3
+		applicants []Applicant
+		refused    bool // the last applicant
+	}{
+		"name of a silent member":    {"a b c", []Applicant{{Name: "c", PeerURLs: at("x")}}, true},
+		"name of a running member":   {"a b c", []Applicant{{Name: "a", PeerURLs: at("x"), Replica: true}}, true},
+		"address of another member":  {"a b c", []Applicant{{Name: "b", PeerURLs: at("3")}}, true},
+		"two at once":                {"a b c", []Applicant{{Name: "d", PeerURLs: at("x")}, {Name: "d", PeerURLs: at("y")}}, true},
+		"wiped before its start":     {"a b c", []Applicant{{Name: "d", PeerURLs: at("x")}, {Name: "d", PeerURLs: at("x")}}, false},
+		"own address":                {"a b c", []Applicant{{Name: "c", PeerURLs: at("3")}}, false},
+		"duplicate at its address":   {"a a a", []Applicant{{Name: "a", PeerURLs: at("3")}}, false},
+		"default":                    {"a b default", []Applicant{{Name: "default", PeerURLs: at("x")}}, false},
+		"release that sends no name": {"a b c", []Applicant{{PeerURLs: at("x")}, {PeerURLs: at("y")}}, false},
+		"replica for a learner":      {"a b c", []Applicant{{Name: "r", PeerURLs: at("learner"), Replica: true, NeedsPlace: true}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, peers := newMembership(t)
+			peers.set.SetLevel(member.MaxLevel)
+			for i, name := range strings.Fields(c.names) {
+				id := member.ID(i + 1)
+				must.Get(peers.set.ApplyChange(member.NewUpdate(member.Request{}, id, at(id.String()))))(t)
+				must.OK(t, peers.set.SetAttributes(id, name, nil))
+			}
+			var a Applicant
+			changes := NewChanges(m, ChangeOptions{
+				Replicated: interrupted{set: peers.set},
+				Leader:     leads{self: true},
+				Blank:      func(context.Context, string) (uint64, error) { return a.ID, nil },
+			})
+			_, _, err := changes.Add(t.Context(), at("learner"), true)
+			var before uint64
+			for i, next := range c.applicants {
+				must.OK(t, err)
+				a = next
+				a.ID = uint64(20 + i)
+				before = peers.set.Changes()
+				_, err = changes.Admit(t.Context(), a)
+			}
+			if c.refused {
+				if !errors.Is(err, errNameTaken) || peers.set.Changes() != before {
+					t.Fatalf("got %v after %d changes", err, peers.set.Changes()-before)
+				}
+				return
+			}
+			must.OK(t, err)
+			if got := changes.Get(a.ID); got == nil || !slices.Equal(got.PeerURLs, a.PeerURLs) || got.IsReplica != a.Replica {
+				t.Errorf("the new member is %+v", got)
+			}
+		})
+	}
+}

@@ -68,10 +68,13 @@ type ChangeOptions struct {
 type Changes struct {
 	*Membership
 	ChangeOptions
+	names reservations
 }
 
 // NewChanges returns a Changes.
-func NewChanges(m *Membership, o ChangeOptions) *Changes { return &Changes{m, o} }
+func NewChanges(m *Membership, o ChangeOptions) *Changes {
+	return &Changes{Membership: m, ChangeOptions: o}
+}
 
 // change is a change of members that somebody has asked for.
 type change struct {
@@ -95,7 +98,7 @@ func (c *Changes) Add(ctx context.Context, peerURLs []string, learner bool) (*rp
 		PeerURLs:    urls,
 		IsLearner:   true,
 		AutoPromote: !learner,
-	})
+	}, "")
 }
 
 // AddReplica adds a learner that serves clients.
@@ -109,16 +112,19 @@ func (c *Changes) AddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Mem
 		PeerURLs:  urls,
 		IsLearner: true,
 		IsReplica: true,
-	})
+	}, "")
 }
 
-// add adds m, which must be a learner.
-func (c *Changes) add(ctx context.Context, m *member.Member) (*rpcpb.Member, []*rpcpb.Member, error) {
+// add adds m, which must be a learner. name is the name that it will publish, or "" if that is unknown.
+func (c *Changes) add(ctx context.Context, m *member.Member, name string) (*rpcpb.Member, []*rpcpb.Member, error) {
 	members, err := c.apply(ctx, change{
 		id: m.ID,
 		check: func(members []*member.Member) error {
 			if m.IsReplica && c.State().Level() < formatlevel.ReadReplicas {
 				return errs.ErrReplicasUnsupported
+			}
+			if err := c.names.check(name, members); err != nil {
+				return err
 			}
 			if !m.AutoPromote {
 				return nil

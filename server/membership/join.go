@@ -25,6 +25,8 @@ import (
 // the members may have changed.
 type Join struct {
 	Name string
+	// Rejoins is set if the member has been in the cluster before, so that it may share its name with others.
+	Rejoins bool
 	// PeerURLs are the peer URLs of this member.
 	PeerURLs []string
 	// Version is the version of this member.
@@ -76,7 +78,7 @@ func (j *Join) Find(ctx context.Context) (*Cluster, error) {
 			reason = err
 		}
 		backoff.Sleep(ctx, j.Pause)
-		if ctx.Err() != nil || errors.Is(err, errLostData) || errors.Is(err, errVersion) {
+		if ctx.Err() != nil || errors.Is(err, errLostData) || errors.Is(err, errVersion) || errors.Is(err, errNameTaken) {
 			return nil, fmt.Errorf("member %s cannot join a running cluster (--initial-cluster-state existing): %w", j.Name, reason)
 		}
 	}
@@ -151,6 +153,11 @@ func (j *Join) choose(info *peerpb.InfoResponse, self []string) (*Cluster, error
 	}
 	if c.Self == 0 {
 		return nil, fmt.Errorf("cluster %v has no member with the peer URLs %s; add it first (coordd member add)", member.ID(info.ClusterId), strings.Join(self, ","))
+	}
+	for _, m := range c.Members {
+		if !j.Rejoins && uniqueName(j.Name) && m.Name == j.Name {
+			return nil, nameTaken(j.Name, &m)
+		}
 	}
 	return c, nil
 }

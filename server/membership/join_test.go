@@ -40,6 +40,7 @@ func TestJoin(t *testing.T) {
 		"two clusters":             {answers: map[string]*peerpb.InfoResponse{"http://a:1": answer(9, 4, old), "http://b:1": answer(8, 4, self)}, err: "different clusters, 9 and 8"},
 		"added with other URLs":    {answers: map[string]*peerpb.InfoResponse{"http://a:1": answer(9, 4, m(7, "", "http://new:1", "http://new:2"))}, err: "must be the same"},
 		"has taken part before":    {answers: map[string]*peerpb.InfoResponse{"http://a:1": answer(9, 4, m(7, "new", "http://new:1"))}, err: "its data is missing"},
+		"its name is taken":        {answers: map[string]*peerpb.InfoResponse{"http://a:1": answer(9, 4, m(1, "new", "http://a:1"), self)}, err: "`coordd member remove 1`"},
 		"the others are not known": {answers: map[string]*peerpb.InfoResponse{"alone": nil}, err: "lists no other member"},
 	} {
 		t.Run(name, func(t *testing.T) {

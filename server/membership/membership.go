@@ -17,6 +17,17 @@
 // learner. The leader also adds a member without data that asks for it, and replaces a lost member at the same
 // address ([Changes.Admit]). Before the leader is removed, another member becomes the leader. Further goroutines keep
 // the version of the cluster, and raise the format level when all members accept the next one.
+//
+// # Names
+//
+// A name belongs to one member. A new member whose name is taken is refused, and never replaces the holder of the name,
+// because a silent voter may only be restarting. The default name is exempt. So is a member that replaces one of its
+// name at the same address, which lets existing duplicates rejoin.
+//
+// The check is no part of applying an entry, because members of older releases must compute the same state. A member
+// publishes its name only after it has joined, so the leader remembers the names of the members that it has admitted.
+// Duplicates can still arise among initial members, by a restart with another --name, or if the leader changes between
+// two admissions. Doctor reports them.
 package membership
 
 import (

@@ -15,6 +15,9 @@ import (
 // placeholder is the format of the peer URL that a new member has while it replaces the member with a given id.
 const placeholder = "unix://returning-%x:0"
 
+// nowhere returns the peer URLs of a new member while it replaces the member old.
+func nowhere(old uint64) []string { return []string{fmt.Sprintf(placeholder, old)} }
+
 // replacedBy returns the member that m has begun to replace. m may be nil.
 func replacedBy(m *member.Member) (old uint64, begun bool) {
 	if m == nil || len(m.PeerURLs) != 1 {
@@ -42,16 +45,15 @@ func (c *Changes) Readmit(ctx context.Context, old, id uint64, peerURLs []string
 	if err := c.answersAt(ctx, id, urls); err != nil {
 		return nil, err
 	}
-	nowhere := []string{fmt.Sprintf(placeholder, old)}
 	if c.Get(id) == nil {
-		if err := c.addSuccessor(ctx, old, id, nowhere); err != nil {
+		if err := c.addSuccessor(ctx, old, id, false); err != nil {
 			return nil, err
 		}
 	}
 	switch m := c.Get(id); {
 	case m == nil || m.Started():
 		return nil, ErrTaken
-	case slices.Equal(m.PeerURLs, nowhere):
+	case slices.Equal(m.PeerURLs, nowhere(old)):
 		for _, lost := range c.State().Members() {
 			// An operator may have announced the address again after old was removed.
 			if uint64(lost.ID) != old && !hasAddress(lost, urls) {
@@ -66,8 +68,9 @@ func (c *Changes) Readmit(ctx context.Context, old, id uint64, peerURLs []string
 	return c.List(ctx, false) // readmitted before
 }
 
-// addSuccessor adds a learner that will have the role of the member old.
-func (c *Changes) addSuccessor(ctx context.Context, old, id uint64, urls []string) error {
+// addSuccessor adds a learner that will have the role of the member old. With replica, it becomes a read replica.
+func (c *Changes) addSuccessor(ctx context.Context, old, id uint64, replica bool) error {
+	urls := nowhere(old)
 	lost := c.Get(old)
 	switch {
 	case lost == nil:
@@ -90,7 +93,7 @@ func (c *Changes) addSuccessor(ctx context.Context, old, id uint64, urls []strin
 		PeerURLs:    urls,
 		IsLearner:   true,
 		AutoPromote: !lost.IsLearner || lost.AutoPromote,
-		IsReplica:   lost.IsReplica,
+		IsReplica:   lost.IsReplica || replica,
 	}
 	_, err := c.apply(ctx, change{
 		id: m.ID,

@@ -64,7 +64,7 @@ func (s *Storage) create(ctx context.Context, cfg Config, p Plan) (err error) {
 			err = seeds.restoreAlone(ctx, &n.New)
 		}
 	case join:
-		n, err = joiner(ctx, cfg)
+		n, err = joiner(ctx, cfg, p.Seed.Rejoin != nil)
 	default:
 		err = fmt.Errorf("boot: unknown action %q", p.Action)
 	}
@@ -104,7 +104,7 @@ func (s *Storage) warnOfRevocations(cfg Config) {
 
 // joiner describes a new member of a running cluster. Its log is empty, so the leader sends it a
 // snapshot. The data file contains only the members of the cluster, with which this member connects.
-func joiner(ctx context.Context, cfg Config) (newMember, error) {
+func joiner(ctx context.Context, cfg Config, rejoins bool) (newMember, error) {
 	configured, err := member.ParseInitialCluster(cfg.InitialCluster, cfg.ClusterToken)
 	if err != nil {
 		return newMember{}, err
@@ -120,6 +120,7 @@ func joiner(ctx context.Context, cfg Config) (newMember, error) {
 	}
 	find := membership.Join{
 		Name:       cfg.Name,
+		Rejoins:    rejoins,
 		PeerURLs:   cfg.PeerURLs,
 		Configured: configured,
 		Timeout:    cfg.RequestTimeout,
@@ -167,6 +168,7 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 	}
 	var n newMember
 	askToJoin := func(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+		r.Name = cfg.Name
 		answer, err := network.Join(ctx, url, r)
 		n.predecessor = answer.GetPredecessor()
 		return answer, err
