@@ -18,9 +18,8 @@ func (s *setting) shared(effect string) *setting {
 // sharedSettings returns the values of these settings. Spellings with the same effect have the same value.
 func (c *Config) sharedSettings() (list []*coorddpb.Setting) {
 	for _, s := range settings(c) {
-		// A member that was added later has no --expect. A missing archive is a finding of its own.
-		if s.differs == "" || s.flag == "expect" && c.Expect == 0 ||
-			strings.HasPrefix(s.flag, "backup-") && c.Archive.URL == "" {
+		// A missing archive is a finding of its own.
+		if s.differs == "" || strings.HasPrefix(s.flag, "backup-") && c.Archive.URL == "" {
 			continue
 		}
 		value := s.value.String()

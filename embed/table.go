@@ -3,7 +3,7 @@ package embed
 // This file is the table of all settings. Flags and keys are etcd's.
 
 func memberSettings(t *table, c *Config) {
-	t.add("name", text(&c.Name), "name of this member, unique in the cluster")
+	t.add("name", text(&c.Name), "name of this member; a new member cannot join with the name of another one, except with the default")
 	t.add("data-dir", text(&c.Dir), "data directory of this member; empty means NAME.etcd in the working directory")
 	t.add("wal-dir", text(&c.WALDir),
 		"directory of the write-ahead log (WAL), for example on another disk; "+
@@ -110,13 +110,12 @@ func clusterSettings(t *table, c *Config) {
 	t.add("initial-cluster-token", text(&c.ClusterToken),
 		"text that distinguishes clusters with equal URLs").emptyCounts = true
 	t.add("join", list(&c.Join),
-		"peer addresses of all voters, instead of initial-cluster: "+
+		"peer addresses of all initial members, or of some members of a running cluster, instead of initial-cluster: "+
 			"host:port, or dns://host:port for all addresses of a DNS name; "+
 			"a member without data joins the cluster that it finds there")
 	t.add("expect", signed(&c.Expect),
 		"number of initial members that bootstrap a new cluster if there is none at the addresses in join; "+
-			"with 0, the member never bootstraps one").
-		shared("After the loss of all disks, the members would neither bootstrap nor restore a cluster.")
+			"with 0, the member never bootstraps one")
 	t.add("replica", boolean(&c.Replica),
 		"whether a member without data joins as a read replica, which serves clients and has no vote; needs join")
 	t.add("leader-priority", signed(&c.LeaderPriority),

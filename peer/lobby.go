@@ -27,6 +27,8 @@ type Lobby struct {
 	// Reason returns what the member waits for, or "". Refused calls get it as a detail, for doctor. It
 	// may be set before Serve.
 	Reason func() string
+	// Empty adds to that detail that the member's data directory has no data. It may be set before Serve.
+	Empty bool
 
 	calls   *grpc.Server
 	streams *http.Server
@@ -95,6 +97,7 @@ func (l *Lobby) refusal(text string, waiter *peerpb.InfoResponse) error {
 		waiting := &coorddpb.Waiting{
 			Reason: strings.ToValidUTF8(why[:min(len(why), maxReason)], "?"),
 			Order:  waiter.GetOrder(),
+			Empty:  l.Empty,
 		}
 		if spans := waiter.GetSpans(); len(spans) > 0 {
 			last := spans[len(spans)-1]

@@ -58,6 +58,7 @@ func openStorage(ctx context.Context, cfg Config, m *metrics) (*boot.Storage, er
 	for _, mistake := range cfg.Mistakes {
 		cfg.Logger.Error("a backup setting does not work as intended", zap.Error(mistake))
 	}
+	cfg.network.port.Empty = plan.Empty()
 	return boot.Run(ctx, start, plan)
 }
 

@@ -12,6 +12,7 @@ import (
 // peerNetwork is how a member reaches the others. Only withNetwork knows whether it is real.
 type peerNetwork struct {
 	ask.Network
+	port         *ask.Port // the real Network, which is unused if Config.Network replaces it
 	newTransport func(peer.Config) (Transport, error)
 	relays       []*transport.Relay // the peer listeners
 	listens      bool               // other members can call this one
@@ -41,11 +42,12 @@ func (c Config) withNetwork() Config {
 			onWait(why)
 		}
 	}
-	n.Network = &ask.Port{
+	n.port = &ask.Port{
 		Dialing:   c.dialing(),
 		Listeners: n.relays,
 		Reason:    func() string { return reason.Load().(string) },
 	}
+	n.Network = n.port
 	if c.Network != nil {
 		n.Network = c.Network
 	}

@@ -54,14 +54,14 @@ func TestDoctorNamesTheMachineThatRebuildAccepts(t *testing.T) {
 		text := l.want("doctor", 1, "Of m1 and m2, m2 has the newest data", "The archive ends at entry",
 			"whether m3, m4 and m5 have newer data", "URGENT: backup-fails", "ADVICE: archive-on-data-disk")
 		l.wantOneScreen(text)
-		if strings.Count(text, "Next:") != 1 || strings.Count(text, "backup-fails") != 1 {
-			l.t.Errorf("want one step, and one line for the backups:\n%s", text)
+		if strings.Count(text, "Next:") != 2 || strings.Count(text, "backup-fails") != 1 {
+			l.t.Errorf("want a step with its fallback, and one line for the backups:\n%s", text)
 		}
 		l.want("doctor --details", 1, "cannot confirm with a quorum", "coordd rejoin")
 		l.want("status -w json", 1, "backup-fails", `"newest_data":{"member":"m2"`)
 
 		lost := l.findings("", "quorum-lost", "backup-fails", "backup-fails", "archive-on-data-disk")[0]
-		l.want(lost.Next[0].Command, 0, "Take the directory "+l.path("m2"))
+		l.want(lost.Next[1].Command, 0, "Take the directory "+l.path("m2"))
 		if out, code := l.run("rebuild --dry-run --data-dir " + l.path("m1")); code == 0 || !strings.Contains(out, "has newer data") {
 			l.t.Errorf("rebuild accepts the other machine: %s", out)
 		}
@@ -157,7 +157,7 @@ func TestDoctorEmptyStartBesideSnapshotsOfReplica(t *testing.T) {
 			l.settle()
 			l.want("put k v", 0)
 			l.settle()
-			l.findings("", append(findings, "backup-on-data-disk", "join-outdated")...)
+			l.findings("", append(findings, "backup-on-data-disk", "founding-flags")...)
 			l.stop("r1", "m1")
 		}
 		serve()

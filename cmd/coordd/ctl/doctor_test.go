@@ -68,7 +68,7 @@ func TestDoctorLostMembers(t *testing.T) {
 			l.t.Error(lost.Seen)
 		}
 		l.stop("m1")
-		l.want(lost.Next[4].Command+" --yes --on m1", 0)
+		l.want(lost.Next[5].Command+" --yes --on m1", 0)
 		l.start("m1")
 		l.settle()
 		l.findings("", "rebuild-unfinished")
@@ -196,7 +196,7 @@ func TestDoctorPartitions(t *testing.T) {
 		l.sever("m1", "m2", true)
 		l.settle()
 		// m1 cannot know that the others serve. Its advice finds that out.
-		l.want(l.findings("", "quorum-lost")[0].Next[1].Command, 1,
+		l.want(l.findings("", "quorum-lost")[0].Next[2].Command, 1,
 			"m1 runs, but m2 and m3 cannot reach it", "0 broken")
 		l.sever("m2", "m3", true)
 		l.settle()

@@ -1,6 +1,6 @@
 package ctl
 
-// This file prints findings. Scripts read the heading of each, and the last line.
+// This file prints findings. Each ends with its steps. Scripts read the heading of each, and the last line.
 
 import (
 	"cmp"
@@ -49,38 +49,45 @@ func writeWhole(w *output.Lines, f doctor.Finding) {
 		w.Wrapped("  Detail: ", detail)
 	}
 	w.Wrapped("  Means:  ", f.Means)
+	writeManual(w, f)
 	for _, step := range f.Next {
 		writeStep(w, step.Text, step.Command)
 	}
-	writeManual(w, f)
+	w.Line("")
 }
 
+// writeDigest writes the folded findings first, so that the text ends with a step.
 func writeDigest(w *output.Lines, d doctor.Digest) {
+	if len(d.Folded) > 0 {
+		w.Wrapped("", "These findings follow from "+english.WordSeries(d.Causes, "or")+
+			", or can wait. Add --details to read them.")
+		for _, f := range d.Folded {
+			writeHeading(w, f)
+		}
+		w.Line("")
+	}
 	for _, f := range d.Shown {
 		writeHeading(w, f.Finding)
 		for _, seen := range f.AllSeen {
 			w.Wrapped("  Seen:   ", seen)
 		}
 		w.Wrapped("  Means:  ", f.Means)
-		if len(f.Next) > 0 && f.Foremost {
-			writeStep(w, f.Next[0].Text, breakCommand(f.Next[0].Command)...)
-		} else if len(f.Next) > 0 {
-			writeStep(w, f.Next[0].Text, f.Next[0].Command)
+		writeManual(w, f.Finding)
+		steps := f.FirstSteps()
+		if more := len(f.Next) - len(steps); more > 0 {
+			w.Line("  More:   Add --details to see %s.", english.Plural(more, "later step", ""))
+		}
+		for _, step := range steps {
+			if f.Foremost {
+				writeStep(w, step.Text, breakCommand(step.Command)...)
+			} else {
+				writeStep(w, step.Text, step.Command)
+			}
 		}
 		if f.Order != "" {
 			w.Line("  Order:  %s", f.Order)
 		}
-		if more := len(f.Next) - 1; more > 0 {
-			w.Line("  More:   Add --details to see %s.", english.Plural(more, "more step", ""))
-		}
-		writeManual(w, f.Finding)
-	}
-	if len(d.Folded) > 0 {
-		w.Wrapped("", "These findings follow from "+english.WordSeries(d.Causes, "or")+
-			", or can wait. Add --details to read them.")
-	}
-	for _, f := range d.Folded {
-		writeHeading(w, f)
+		w.Line("")
 	}
 }
 
@@ -98,10 +105,9 @@ func writeStep(w *output.Lines, text string, command ...string) {
 	}
 }
 
-// writeManual ends a finding.
+// writeManual writes the section of the manual for a finding.
 func writeManual(w *output.Lines, f doctor.Finding) {
 	w.Line("  Manual: coordd manual %s", cmp.Or(manual.Cited(fmt.Sprint(f.Next, f.Means)), "docs/checks.md#"+f.Check))
-	w.Line("")
 }
 
 // shellWord matches a word of a command line that keytext.Command has quoted.

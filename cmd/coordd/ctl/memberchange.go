@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
@@ -46,7 +45,6 @@ func newMemberAdd(s *settings) *cobra.Command {
 				} else if learner {
 					add = c.MemberAddAsLearner
 				}
-				before := s.beforeChange(ctx, c)
 				r, err := add(ctx, urls...)
 				if err != nil {
 					return err
@@ -57,9 +55,6 @@ func newMemberAdd(s *settings) *cobra.Command {
 							"%x; remove it: %w", r.Member.GetID(), err)
 					}
 					return errs.ErrReplicasUnsupported
-				}
-				if !learner && !replica {
-					defer noteSettings(p, before, r.Members, r.Member.GetID())
 				}
 				if strings.ContainsAny(args[0], "=,") {
 					p.Note("Warning: a member cannot start with a comma or an equals sign in its name. " +
@@ -154,13 +149,13 @@ func newMemberRemove(s *settings) *cobra.Command {
 					return err
 				}
 			}
-			remove := func(ctx context.Context, c *client.Client, t target) (changedMembers, error) {
-				if err := s.checkRemoval(ctx, cmd, c, t, keep); err != nil {
-					return nil, err
+			return onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
+				if err := s.checkRemoval(ctx, cmd, c, id, keep); err != nil {
+					return output.View{}, err
 				}
-				return c.MemberRemove(ctx, t.id)
-			}
-			return changeMember(s, "removed from", remove)(cmd, args)
+				r, err := c.MemberRemove(ctx, id)
+				return memberView(r, id, r.GetMembers(), "removed from", s.Hex), err
+			})(cmd, args)
 		},
 	}
 	c.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if the cluster has no such member")
@@ -202,11 +197,12 @@ func newMemberUpdate(s *settings) *cobra.Command {
 		Short:   "Replace the peer URLs of a member",
 		Example: "  coordd member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
 		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
-		RunE: changeMember(s, "updated in", func(ctx context.Context, c *client.Client, t target) (changedMembers, error) {
+		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
 			if len(urls) == 0 {
-				return nil, exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
+				return output.View{}, exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
 			}
-			return c.MemberUpdate(ctx, t.id, urls...)
+			r, err := c.MemberUpdate(ctx, id, urls...)
+			return memberView(r, id, r.GetMembers(), "updated in", s.Hex), err
 		}),
 	}
 	c.Flags().StringSliceVar(&urls, "peer-urls", nil, "URLs at which the other members reach the member")
@@ -220,8 +216,9 @@ func newMemberPromote(s *settings) *cobra.Command {
 		Long:    "Makes a learner a voter. The learner must have caught up with the leader.",
 		Example: "  coordd member promote 8e9e05c52164694d",
 		Args:    cliargs.Arguments(1, 1, "the name or id of a learner"),
-		RunE: changeMember(s, "promoted in", func(ctx context.Context, c *client.Client, t target) (changedMembers, error) {
-			return c.MemberPromote(ctx, t.id)
+		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
+			r, err := c.MemberPromote(ctx, id)
+			return memberView(r, id, r.GetMembers(), "promoted in", s.Hex), err
 		}),
 	}
 }
@@ -234,36 +231,6 @@ func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uin
 			return output.View{}, err
 		}
 		return do(ctx, c, id)
-	})
-}
-
-// target is the member that a command changes.
-type target struct {
-	id uint64
-	// cluster describes the cluster before the change, or is nil.
-	cluster *coorddpb.DescribeResponse
-}
-
-// changedMembers is the response to a change of one member.
-type changedMembers interface {
-	output.Response
-	GetMembers() []*rpcpb.Member
-}
-
-// changeMember is like onMember for a command that changes the member. For what, see memberView.
-func changeMember(s *settings, what string, change func(context.Context, *client.Client, target) (changedMembers, error)) runE {
-	return s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
-		id, err := memberID(ctx, c, args[0])
-		if err != nil {
-			return err
-		}
-		before := s.beforeChange(ctx, c)
-		r, err := change(ctx, c, target{id, before})
-		if err != nil {
-			return err
-		}
-		defer noteSettings(p, before, r.GetMembers(), 0)
-		return p.Show(memberView(r, id, r.GetMembers(), what, s.Hex))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,24 +20,32 @@ import (
 
 // checkRemoval returns an error if the removal of a member is proven to overwrite data that may be the right ones.
 // keep is the value of --keep.
-func (s *settings) checkRemoval(ctx context.Context, cmd *cobra.Command, c *client.Client, t target, keep string) error {
+func (s *settings) checkRemoval(ctx context.Context, cmd *cobra.Command, c *client.Client, id uint64, keep string) error {
 	var right uint64
 	if keep != "" {
 		var err error
 		if right, err = memberID(ctx, c, keep); err != nil {
 			return err
 		}
-		if right == t.id {
+		if right == id {
 			return errors.New("--keep names the member to remove: name one whose data are right")
 		}
 	}
-	answers := []doctor.Answer{{Description: t.cluster}}
+	answers := []doctor.Answer{{Description: s.describeBriefly(ctx, c)}}
 	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout/3)
 	defer cancel()
 	s.addHashes(ctx, answers)
-	warning, err := doctor.CheckRemoval(answers[0], t.id, right)
+	warning, err := doctor.CheckRemoval(answers[0], id, right)
 	terminal.Warn(cmd, warning)
 	return err
+}
+
+// describeBriefly returns the description of the cluster, or nil if the endpoint gives none within a second.
+func (s *settings) describeBriefly(ctx context.Context, c *client.Client) *coorddpb.DescribeResponse {
+	ctx, cancel := context.WithTimeout(ctx, min(time.Second, s.commandTimeout/5))
+	defer cancel()
+	d, _ := c.Describe(ctx, "")
+	return d
 }
 
 // missingURL is the peer URL of a learner that stands in for a missing voter. Nothing listens there.

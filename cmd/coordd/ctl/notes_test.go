@@ -8,7 +8,6 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
 )
 
 // lacks runs a command line that must succeed without printing a text.
@@ -17,23 +16,6 @@ func (l *lab) lacks(line, text string) {
 	if out := l.want(line, 0); strings.Contains(out, text) {
 		l.t.Errorf("%s: want no %q, got:\n%s", line, text, out)
 	}
-}
-
-func TestMemberChangesPrintNewSettings(t *testing.T) {
-	testlong.Skip(t)
-	inLab(t, func(l *lab) {
-		l.found("m1", "m2", "m3")
-		l.restart(func(c *embed.Config) {
-			c.InitialCluster = ""
-			c.Join = []string{"m1:2380", "m2:2380", "m3:2380"}
-			c.Expect = 3
-		})
-		l.lacks("member update m3 --peer-urls http://m3:2380", "Note")
-		l.want("member remove m1", 0, "--join m2:2380,m3:2380 on", "--expect 2")
-		l.settle()
-		l.want("member add m4 --peer-urls http://m4:2380 --endpoints m2:2379", 0,
-			"--join m2:2380,m3:2380,m4:2380 on all members. The restarts can wait")
-	})
 }
 
 func TestSnapshotForEtcdPrintsTheWayBack(t *testing.T) {

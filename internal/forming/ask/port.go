@@ -16,6 +16,7 @@ type Port struct {
 	// Listeners are the listeners on which Answer serves.
 	Listeners []*transport.Relay
 	Reason    func() string // see peer.Lobby.Reason; may be nil
+	Empty     bool          // see peer.Lobby.Empty; may be changed before Answer
 
 	questions atomic.Pointer[peer.Questions] // keeps connections for Found while Answer serves
 	lobby     atomic.Pointer[peer.Lobby]
@@ -49,6 +50,7 @@ func (p *Port) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*pe
 func (p *Port) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
 	lobby := peer.NewLobby(found)
 	lobby.Reason = p.Reason
+	lobby.Empty = p.Empty
 	for _, ln := range p.Listeners {
 		lobby.Serve(ln.Turn())
 	}

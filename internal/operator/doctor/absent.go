@@ -33,7 +33,7 @@ func (e *exam) crashes() {
 func (m *member) waits() bool { return m.Report == nil && m.Waiting != nil }
 
 // empty reports whether m has said that it has no data.
-func (m *member) empty() bool { return errtext.WaitsEmpty(m.Waiting.GetReason()) }
+func (m *member) empty() bool { return m.Waiting.GetEmpty() }
 
 // waitsFor returns the reason of a member that waits, without its details.
 func (m *member) waitsFor() string {

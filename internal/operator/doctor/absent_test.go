@@ -81,11 +81,12 @@ func TestWaitingMembers(t *testing.T) {
 	if text := fmt.Sprint(Examine(answers, nil)); !strings.Contains(text, "start m2 with its data, and fix why m3 must wait") {
 		t.Errorf("with a member that is down: %s", text)
 	}
-	d.Members[1].Waiting = &coorddpb.Waiting{Reason: errtext.EmptyWaits}
-	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "start m2") || !strings.Contains(text, "it has no data") {
+	d.Members[1].Waiting = &coorddpb.Waiting{Reason: "it has backups", Empty: true}
+	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "start m2") || !strings.Contains(text, "m2 runs, but has no data") ||
+		!strings.Contains(text, "it has backups") {
 		t.Errorf("with a member without data: %s", text)
 	}
-	d.Members[1].Waiting.Reason = errtext.RestoredWaits + ": m1 belongs to a cluster"
+	d.Members[1].Waiting = &coorddpb.Waiting{Reason: errtext.RestoredWaits + ": m1 belongs to a cluster"}
 	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "coordd rebuild") || !strings.Contains(text, "done for m2, but not for m1") {
 		t.Errorf("with a restored member: %s", text)
 	}

@@ -99,15 +99,6 @@ func (e *exam) archiveSettings() {
 			e.restart(near, "with a --backup-url on another disk. If its volume is only missing, instead stop the member, "+
 				"move the files away that would lie beneath that volume, and mount it"))
 	}
-	if few := e.those(func(m *member) bool {
-		founders := int(m.Report.GetSetup().GetFounders())
-		return m.archive().GetRestores() && 0 < founders && founders < len(e.voters())
-	}); len(few) > 0 {
-		e.add("archive-few-founders", Advice, fmt.Sprintf("The cluster has %d voters, but the flags of %s would "+
-			"bootstrap it with fewer.", len(e.voters()), names(few)),
-			"After the loss of all disks, --backup-restore would refuse the archive.",
-			append(e.finishReplacement(), e.restart(few, fmt.Sprintf("with all voters in --join, and --expect %d, if the cluster keeps them all", len(e.voters()))))...)
-	}
 	if lax := e.those(func(m *member) bool {
 		return m.archive().GetMayBeginEmpty() && m.archive().GetVerdict().GetSinceUnixMs() != 0
 	}); len(lax) > 0 {

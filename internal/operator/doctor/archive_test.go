@@ -26,7 +26,6 @@ func TestArchive(t *testing.T) {
 		{"archive-fails", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Error = "x" }},
 		{"archive-differs", "the leader has no --backup-url", func(l, _ *coorddpb.Backups, _ int64) { l.Archive = nil }},
 		{"archive-differs", "differs on", func(_, f *coorddpb.Backups, _ int64) { f.Archive = nil }},
-		{"archive-few-founders", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Restores = true }},
 		{"archive-differs", "differs on", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Recipients = 1 }},
 		{"archive-fork", "has a fork", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Fork, l.Archive.TidyError = true, "x" }},
 		{"archive-shared", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Shared = true }},
@@ -55,7 +54,7 @@ func TestArchive(t *testing.T) {
 		d := newLagging()
 		now := d.Members[0].Report.UnixMs
 		for _, m := range d.Members {
-			m.Report.Setup = &coorddpb.Setup{Founders: 1}
+			m.Report.Setup = &coorddpb.Setup{}
 			m.Report.Backups = &coorddpb.Backups{Archive: &coorddpb.Archive{Location: "s3://b", IntervalMs: 1000, NewestUnixMs: now - 30_000}}
 		}
 		c.change(d.Members[0].Report.Backups, d.Members[1].Report.Backups, now)

@@ -235,12 +235,6 @@ var backupChecks = []Check{
 		Section:    "recovery.md#automatic-restore",
 		Meaning:    "The archive has data, and a voter has `--backup-restore` without `--backup-restore-required`.",
 	},
-	{
-		Name:       "archive-few-founders",
-		Severities: of(Advice),
-		Section:    "recovery.md#automatic-restore",
-		Meaning:    "A member has `--backup-restore`, but its flags name too few voters, so it would refuse the archive.",
-	},
 }
 
 // directoryChecks are only for a stopped member.

@@ -198,6 +198,12 @@ var memberChecks = []Check{
 			"release has no priorities.",
 	},
 	{
+		Name:       "name-shared",
+		Severities: of(Advice),
+		Section:    "members.md#replace-a-member",
+		Meaning:    "Several members have the same name, other than `default`.",
+	},
+	{
 		Name:       "even-voters",
 		Severities: of(Advice),
 		Section:    "members.md#add-a-member",

@@ -18,8 +18,9 @@ var settingChecks = []Check{
 	{
 		Name:       "founding-flags",
 		Severities: of(Advice),
-		Section:    "members.md#start-a-cluster",
-		Meaning:    "With their flags and empty disks, a minority would bootstrap a second cluster.",
+		Section:    "members.md#add-a-member",
+		Meaning: "The members have changed so much that their flags can do harm after the loss of disks: a minority could " +
+			"bootstrap a second cluster, a member may not find this one, or `--backup-restore` would not restore.",
 	},
 	{
 		Name:       "force-new-cluster",
@@ -45,13 +46,6 @@ var settingChecks = []Check{
 		Severities: of(Advice),
 		Section:    "configuration.md#settings-that-must-agree",
 		Meaning:    "The voters differ in a flag that should be equal on all of them.",
-	},
-	{
-		Name:       "join-outdated",
-		Severities: of(Advice),
-		Section:    "configuration.md#settings-that-must-agree",
-		Meaning: "A member could not rejoin after the loss of its disk, or could not restore the archive, because " +
-			"its `--join` does not fit the members. Or its `--expect` is too low.",
 	},
 	{
 		Name:       "clocks-differ",

@@ -134,7 +134,7 @@ func needsIdentity(m *member) string {
 	return "For the archive, " + m.name + " needs --backup-identity-file (the chart's archive.identitySecret)."
 }
 
-// addOrder adds the order of [exam.rebuildSteps] to the last finding, which must begin with those steps.
+// addOrder adds the order of [exam.rebuildSteps] to the last finding, whose first steps must refer to it.
 func (e *exam) addOrder() {
 	m := cmp.Or(e.compare().machine(), e.self)
 	if e.inContainer(m) {

@@ -79,8 +79,8 @@ func TestOrderAfterLostQuorum(t *testing.T) {
 		d := intoContainers(survivors())
 		c.change(d)
 		f := findingOf("quorum-lost", Answer{Description: d})
-		if f.Order != c.order || !strings.Contains(fmt.Sprint(first(f.Next)), c.first) {
-			t.Errorf("%s: got the order %q and %v, want %q and %q", name, f.Order, first(f.Next), c.order, c.first)
+		if f.Order != c.order || !strings.Contains(fmt.Sprint(f.FirstSteps()), c.first) {
+			t.Errorf("%s: got the order %q and %v, want %q and %q", name, f.Order, f.FirstSteps(), c.order, c.first)
 		}
 		if f.Order != "" && !strings.HasPrefix(f.Next[0].Text, "If nobody has rebuilt the cluster elsewhere, start ") {
 			t.Errorf("%s: the safe steps do not come first: %v", name, f.Next[0])

@@ -34,10 +34,20 @@ type Finding struct {
 	Means    string   `json:"means"`
 	// Next begins with the one step that comes next. Later steps and alternatives follow.
 	Next []Step `json:"next"`
+	// Fallback is set if the second step is for the case that the first one cannot be done, and must be shown with it.
+	Fallback bool `json:"fallback,omitempty"`
 	// Details has the evidence that Seen sums up, if there is more.
 	Details []string `json:"details,omitempty"`
-	// Order is the value of --rebuild to which the first step refers, if it does.
+	// Order is the value of --rebuild to which the first step or its fallback refers, if it does.
 	Order string `json:"order,omitempty"`
+}
+
+// FirstSteps returns the step that comes next, and its fallback if it has one.
+func (f Finding) FirstSteps() []Step {
+	if f.Fallback {
+		return f.Next[:2]
+	}
+	return first(f.Next)
 }
 
 // Step is something to do.
@@ -97,10 +107,10 @@ var checks = []func(*exam){
 	(*exam).sides, (*exam).copies, (*exam).strangers,
 	(*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowDNS, (*exam).slowMembers,
 	(*exam).progress, (*exam).rebuilds, (*exam).leftOrders, (*exam).restores, (*exam).leftBehind,
-	(*exam).voterCount, (*exam).timeouts, (*exam).priorities,
+	(*exam).voterCount, (*exam).sharedNames, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).autoRejoins, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).emptyStarts, (*exam).backupSettings, (*exam).backups, (*exam).archive,
-	(*exam).addresses, (*exam).foundingFlags, (*exam).outdatedExpect,
+	(*exam).addresses, (*exam).foundingFlags, (*exam).forcedStarts,
 	(*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,
 	(*exam).certificates, (*exam).callerCertificates,
 	(*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,

@@ -18,7 +18,7 @@ var keep = func(*coorddpb.DescribeResponse) {}
 // lenders are the tests whose descriptions are also examples.
 var lenders = []func(*testing.T){
 	TestFindings, TestCatchUp, TestArchive, TestFaults, TestSiteFindings, TestSecretFindings, TestMemberCopied, TestWrongCertificate,
-	TestHeldLevelAndPlainLinks, TestAdviceFits, TestRefusedCredentials, TestCrashingVoter, TestOutdatedJoin, TestUnfinishedRebuild,
+	TestHeldLevelAndPlainLinks, TestAdviceFits, TestRefusedCredentials, TestCrashingVoter, TestFoundingFlags, TestSharedName, TestUnfinishedRebuild,
 	TestEmptyStart, TestOrderLeft, TestAutomaticRestore,
 }
 

@@ -182,6 +182,21 @@ func (e *exam) progress() {
 	}
 }
 
+// sharedNames reports members that have the same name. A cluster refuses a new member whose name is taken, but not one
+// that starts with data.
+func (e *exam) sharedNames() {
+	for _, m := range e.members {
+		name := m.Member.GetName()
+		same := e.those(func(other *member) bool { return other.Member.GetName() == name })
+		if name != "" && name != "default" && len(same) > 1 && same[0] == m {
+			e.add("name-shared", Advice, fmt.Sprintf("The members %s are named %q.", names(same), name),
+				"Commands and findings need their ids, and an order to rebuild cannot name one of them.",
+				Step{"If one has replaced another, remove the old one. Otherwise restart each with its own --name, and with " +
+					"its present directory as --data-dir. To see their addresses:", e.command("member", "list")})
+		}
+	}
+}
+
 // voterCount reports an even number of voters.
 func (e *exam) voterCount() {
 	// While the data differ, adding or removing an arbitrary voter could let wrong data win.

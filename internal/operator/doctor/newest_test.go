@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/errtext"
 )
 
 const ownOrigin = 0xab
@@ -95,8 +94,8 @@ func TestNewestData(t *testing.T) {
 			c.change(d, d.Members[0].Report, d.Members[1].Report, d.Members[2].Report)
 			found := Examine([]Answer{{Description: d}}, nil)
 			f := found[slices.IndexFunc(found, func(f Finding) bool { return f.Check == "quorum-lost" })]
-			if !strings.HasSuffix(f.Next[0].Command, c.command) || !strings.Contains(f.Seen, c.seen) {
-				t.Errorf("%s, at m%d: want %q and %q, got %s %v", name, id, c.seen, c.command, f.Seen, f.Next[0])
+			if !strings.HasSuffix(f.Next[1].Command, c.command) || !strings.Contains(f.Seen, c.seen) {
+				t.Errorf("%s, at m%d: want %q and %q, got %s %v", name, id, c.seen, c.command, f.Seen, f.Next[1])
 			}
 		}
 	}
@@ -117,8 +116,8 @@ func TestNewestDataInSummary(t *testing.T) {
 // Only a member that has said so is known to have no data. Its old data may still be on a volume that is not mounted.
 func TestEmptyMembersHaveNoNewerData(t *testing.T) {
 	d := survivors()
-	d.Members[3].Waiting = &coorddpb.Waiting{Reason: errtext.EmptyWaits + ": the cluster has no leader"}
-	d.Members[4].Waiting = &coorddpb.Waiting{Reason: errtext.EmptyWaits}
+	d.Members[3].Waiting = &coorddpb.Waiting{Reason: "the cluster has no leader", Empty: true}
+	d.Members[4].Waiting = &coorddpb.Waiting{Reason: "it has backups", Empty: true}
 	d.Members[5].Waiting = &coorddpb.Waiting{Reason: "it has no data, or has found its files damaged"}
 	if got := Summarize(d).Newest.Unseen; !slices.Equal(got, []string{"m6", "m7"}) {
 		t.Errorf("the data of %v are not seen, want m6 and m7", got)
@@ -126,6 +125,20 @@ func TestEmptyMembersHaveNoNewerData(t *testing.T) {
 	const want = "start m7 with its data, and correct any wrong mount or --data-dir of m4 and m5, and fix why m6 must wait"
 	if got := findingOf("quorum-lost", Answer{Description: d}).Next[0].Text; !strings.Contains(got, want) {
 		t.Errorf("the first step is %q, want %q", got, want)
+	}
+}
+
+// A rebuild comes first only if the quorum cannot return without one.
+func TestStartComesBeforeRebuild(t *testing.T) {
+	for damaged, want := range []string{"start m4, m5, m6 and m7", "start m5, m6 and m7", "start m6 and m7", "start m7", "preview a rebuild"} {
+		d := survivors()
+		for _, m := range d.Members[3 : 3+damaged] {
+			m.Waiting = &coorddpb.Waiting{Reason: "its files are damaged", Position: at(90, 2, 0)}
+		}
+		steps := findingOf("quorum-lost", Answer{Description: d}).FirstSteps()
+		if !strings.Contains(steps[0].Text, want) || !strings.HasPrefix(steps[len(steps)-1].Command, "coordd rebuild") {
+			t.Errorf("with %d damaged members: %v", damaged, steps)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package doctor
 
-// This file reports a cluster without a leader. Its first step must be enough for an operator who reads nothing else.
+// This file reports a cluster without a leader. Its first step, and any fallback, must be enough for an operator who
+// reads nothing else.
 
 import (
 	"cmp"
@@ -24,10 +25,14 @@ func (e *exam) leadership() {
 	}
 	reached := fmt.Sprintf("%s reaches %d of %d voters, and the cluster needs %d.",
 		e.self.name, running, len(e.voters()), e.quorum())
-	remark, next, rebuilds := e.quorumSteps(silent)
-	e.add("quorum-lost", Broken, paragraph(reached, e.absences(silent), remark),
-		"Nobody can write here. If the missing members run, they may still serve: ask them, too.", next...)
-	if rebuilds {
+	means := "Nobody can write."
+	if slices.ContainsFunc(silent, (*member).down) {
+		means = "Nobody can write here. If the missing members run, they are cut off, and may still serve."
+	}
+	p := e.quorumSteps(silent)
+	e.add("quorum-lost", Broken, paragraph(reached, e.absences(silent), p.remark), means, p.next...)
+	e.findings[len(e.findings)-1].Fallback = p.fallback
+	if p.rebuilds {
 		e.addOrder()
 	}
 	var details []string
@@ -49,9 +54,16 @@ func (e *exam) noLeader(running int) {
 			"If this lasts, the members do not reach each other, or their disks do not work.", next...)
 }
 
-// quorumSteps returns the steps after a lost quorum, and sentences about the facts that have chosen them. rebuilds
-// reports whether the first step is that of a rebuild.
-func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step, rebuilds bool) {
+// quorumPlan is the advice after a lost quorum.
+type quorumPlan struct {
+	remark   string // sentences about the facts that have chosen the steps
+	next     []Step
+	fallback bool // see Finding
+	rebuilds bool // the first step or its fallback is that of a rebuild
+}
+
+// quorumSteps returns the advice after a lost quorum.
+func (e *exam) quorumSteps(silent []*member) quorumPlan {
 	endpoints := slices.Clone(e.endpoints)
 	for _, m := range silent {
 		endpoints = append(endpoints, m.Member.GetClientURLs()...)
@@ -60,56 +72,68 @@ func (e *exam) quorumSteps(silent []*member) (remark string, _ []Step, rebuilds 
 	answering := e.those(func(m *member) bool { return m.Report != nil && m.Report.Aside == "" })
 
 	if waiting := e.those(e.waitsToReplace); len(waiting) > 0 { // two orders would block each other
-		return "", e.orderedSteps(waiting), false
+		return quorumPlan{next: e.orderedSteps(waiting)}
 	}
 	if witnesses := e.those((*member).seesLaterCluster); len(witnesses) > 0 {
-		return e.laterCluster(), e.laterClusterSteps(witnesses[0]), false
+		return quorumPlan{remark: e.laterCluster(), next: e.laterClusterSteps(witnesses[0])}
 	}
 	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a rebuild would make a second cluster
-		return "", []Step{
+		return quorumPlan{next: []Step{
 			{Text: e.linkAdvice(e.silence(silent[i]), e.self, silent[i])},
 			{"Check that no other cluster has replaced this one, for example by a restore at other addresses. " +
 				"Only then start the members that are down. To ask the others for their view:", askAll},
-		}, false
+		}}
 	}
 	restored := e.those(func(m *member) bool { return errtext.WaitsForFounders(m.waitsFor()) })
 	if len(restored) > 0 { // a rebuild would undo that
-		return "", []Step{
+		return quorumPlan{next: []Step{
 			{Text: fmt.Sprintf("A restore is unfinished: it was done for %s, but not for %s. Stop the members with the "+
 				"old data, and restore them in the same way (docs/recovery.md#restore-a-cluster).",
 				names(restored), names(answering))},
 			{Text: "To give up the restore instead, stop " + names(restored) + ", and put their old files back."},
-		}, false
+		}}
 	}
 
-	condition := "If nobody has rebuilt the cluster elsewhere"
-	if clause := revival(silent); clause != "" {
-		condition += ", " + clause + ", which loses nothing. Only if too few can return"
+	const unreplaced = "If nobody has rebuilt the cluster elsewhere"
+	p := quorumPlan{remark: e.describe(e.compare()), rebuilds: true}
+	condition := unreplaced
+	if foreign := slices.IndexFunc(silent, e.answersForOther); foreign >= 0 {
+		p.rebuilds = false
+		p.next = []Step{{"Change nothing yet. The cluster at the address of " + silent[foreign].name + " may have " +
+			"replaced this one, or this one may have the real data. Compare both:", askAll}}
+	} else if clause := e.revival(silent); clause != "" {
+		p.fallback = true
+		p.next = []Step{{Text: unreplaced + ", " + clause + ". That loses nothing."}}
+		condition = "Only if too few can return"
 	}
 	rebuild := e.rebuildSteps(condition)
-	begin := []Step{rebuild[0], {"A missing member that runs is cut off. To ask it for its view:", askAll}}
-	foreign := slices.IndexFunc(silent, e.answersForOther)
-	if foreign >= 0 {
-		begin = []Step{{"Change nothing yet. The cluster at the address of " + silent[foreign].name + " may have " +
-			"replaced this one, or it may have begun empty while this one has the real data. Compare both:", askAll}, rebuild[0]}
+	p.next = append(p.next, rebuild[0])
+	if p.rebuilds && slices.ContainsFunc(silent, (*member).down) {
+		p.next = append(p.next, Step{"To ask the missing members for their view:", askAll})
 	}
-	next := slices.Concat(begin, []Step{e.notReplacedYet(answering)}, rebuild[1:])
-	return e.describe(e.compare()), next, foreign < 0
+	p.next = slices.Concat(p.next, []Step{e.notReplacedYet(answering)}, rebuild[1:])
+	return p
 }
 
-// revival returns a clause that says how to get the silent voters back, or "". One that waits with damaged files
-// needs a quorum to return.
-func revival(silent []*member) string {
+// down reports whether m has neither a report nor a reason to wait.
+func (m *member) down() bool { return m.Report == nil && !m.waits() }
+
+// revival returns a clause that says how to get the silent voters back, or "" if that cannot restore the quorum. One
+// that waits with damaged files needs a quorum to return.
+func (e *exam) revival(silent []*member) string {
 	var down, empty, waiting []*member
 	for _, m := range silent {
 		switch {
-		case !m.waits():
+		case m.down():
 			down = append(down, m)
 		case m.empty():
 			empty = append(empty, m)
 		case m.position() == nil:
 			waiting = append(waiting, m)
 		}
+	}
+	if lost := len(silent) - len(down) - len(empty) - len(waiting); !e.spares(lost) {
+		return ""
 	}
 	var clauses []string
 	if len(down) > 0 {
@@ -127,8 +151,8 @@ func revival(silent []*member) string {
 // notReplacedYet returns the step that looks for a cluster which has replaced this one. Members that were away during a
 // restore at other addresses are not quarantined, and their reports do not show the restored cluster.
 func (e *exam) notReplacedYet(left []*member) Step {
-	text := "Before you start or rebuild anything, check that nobody has rebuilt or restored this cluster " +
-		"already, perhaps at other addresses. Ask the other operators, and check which endpoints the clients use. " +
+	text := "To find out whether somebody has rebuilt or restored this cluster, perhaps at other addresses, " +
+		"ask the other operators, and check which endpoints the clients use. " +
 		"If such a cluster exists, stop the old members and run `coordd rejoin` on their machines, " +
 		"or you can get two clusters (docs/recovery.md#lost-quorum)." +
 		e.ifContainers(insteadOfRejoin(e.leaveOrder()))
@@ -157,6 +181,8 @@ func (e *exam) absences(silent []*member) string {
 func (e *exam) absenceInShort(m *member) (one, several string) {
 	why := cmp.Or(e.self.link(m).GetError(), m.Silence, "no answer")
 	switch {
+	case m.empty():
+		return "runs, but has no data", "run, but have no data"
 	case m.waits():
 		return "waits (" + m.waitsFor() + ")", "wait (" + m.waitsFor() + ")"
 	case e.answersForOther(m):

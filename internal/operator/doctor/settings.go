@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,26 +42,10 @@ func (e *exam) addresses() {
 	}
 }
 
-// foundingFlags reports flags with which a member could found a second cluster.
-func (e *exam) foundingFlags() {
+// forcedStarts reports members that still have --force-new-cluster.
+func (e *exam) forcedStarts() {
 	for _, m := range e.members {
-		s := m.Report.GetSetup()
-		if n := int(s.GetFounders()); n > 0 && n < e.quorum() {
-			how, with := "--initial-cluster-state existing, and all members in --initial-cluster", "alone"
-			if s.Joins {
-				how = fmt.Sprintf("--expect %d, and all members in --join", len(e.voters()))
-			}
-			if n > 1 {
-				with = fmt.Sprintf("of %d members", n)
-			}
-			e.add("founding-flags", Advice, fmt.Sprintf("The flags of %s would bootstrap a new cluster %s if its "+
-				"disk were lost. This cluster has %d voters.", m.name, with, len(e.voters())),
-				"That cluster would be empty. It stands aside (quarantines itself) when it meets this one, but until "+
-					"then it may serve clients.", e.setForNextStart([]*member{m}, how))
-		} else if e.unfinishedRebuild() == nil {
-			e.outdatedJoin(m)
-		}
-		if s.GetForceNewCluster() {
+		if m.Report.GetSetup().GetForceNewCluster() {
 			e.add("force-new-cluster", Advice, m.name+" still has the flag --force-new-cluster.",
 				"The flag has no effect now. But on another data directory, such as an old copy, it makes the member a cluster of its own.",
 				e.restart([]*member{m}, "without that flag"))
@@ -149,50 +132,6 @@ func (e *exam) sharedSettings() {
 				Step{"Give all voters the intended value, one after another. Before each restart, see which members may be restarted:", e.command("status")})
 		}
 	}
-}
-
-// outdatedJoin reports a --join with which m could not rejoin after the loss of its disk, or could not restore the
-// archive. A name may stand for any address, so it judges only lists that are spelled like the stored addresses.
-func (e *exam) outdatedJoin(m *member) {
-	isName := func(u string) bool {
-		_, err := netip.ParseAddrPort(hostPort(u))
-		return err != nil
-	}
-	var stored, strange []string
-	for _, other := range e.members {
-		for _, u := range other.Member.GetPeerURLs() {
-			stored = append(stored, hostPort(u))
-		}
-	}
-	join, listsSelf, listsOther := m.Report.GetSetup().GetJoin(), false, false
-	for _, u := range join {
-		at := e.those(func(other *member) bool {
-			return slices.ContainsFunc(other.Member.GetPeerURLs(), func(s string) bool { return hostPort(s) == hostPort(u) })
-		})
-		switch {
-		case strings.HasPrefix(u, "dns:"), len(at) == 0 && isName(u) && !slices.ContainsFunc(stored, isName):
-			return
-		case len(at) == 0:
-			strange = append(strange, u)
-		default:
-			listsSelf, listsOther = listsSelf || at[0] == m, listsOther || at[0] != m
-		}
-	}
-	numeric := !slices.ContainsFunc(slices.Concat(join, stored), isName)
-	var means string
-	switch {
-	case len(join) == 0 || !numeric && !listsSelf && !listsOther:
-		return
-	case !listsOther && len(e.members) > 1:
-		means = "If its disk were lost, it would find no other member there, and could not rejoin."
-	case len(strange) > 0 && m.archive().GetRestores() && m.Report.Setup.Founders > 0:
-		means = "After the loss of all disks, --backup-restore would wait for an answer from " + strings.Join(strange, ", ") + "."
-	default:
-		return
-	}
-	e.add("join-outdated", Advice, fmt.Sprintf("%s has --join %s, but the members are at %s.", m.name, strings.Join(join, ","), strings.Join(stored, ", ")),
-		means+" Ignore this if these addresses lead to the members, as through a load balancer.",
-		e.setForNextStart([]*member{m}, "the current addresses of the voters in --join"))
 }
 
 // clocks reports members whose clocks differ.

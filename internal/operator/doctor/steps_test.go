@@ -88,12 +88,12 @@ func TestSteps(t *testing.T) {
 		}, []string{"backup choose 's3://b/p?endpoint=https://minio:9000&region=r' --position " + position}, "add them"},
 		"recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) }, []string{"coordd rebuild --data-dir /data"}, "--secret-file"},
 		"check before a start or a recovery": {3, "", "quorum-lost", func(d *described, _ *report) { loseQuorum(d) },
-			[]string{"If nobody has rebuilt", "start m2 and m3", "coordd rebuild", "check that nobody has rebuilt or restored"},
+			[]string{"If nobody has rebuilt", "start m2 and m3", "coordd rebuild", "somebody has rebuilt or restored"},
 			"backup list"},
 		"check of the archive before a start": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)
-		}, []string{"If nobody has rebuilt", "start m2 and m3", "nobody has rebuilt or restored", "coordd backup list /archive"}, "coordd recover"},
+		}, []string{"If nobody has rebuilt", "start m2 and m3", "somebody has rebuilt or restored", "coordd backup list /archive"}, "coordd recover"},
 		"rebuild with an archive": {3, "", "quorum-lost", func(d *described, _ *report) {
 			archive(d, "/archive")
 			loseQuorum(d)
@@ -118,10 +118,6 @@ func TestSteps(t *testing.T) {
 			[]string{"coordd rebuild --data-dir /data --secret-file SECRET_FILE"}, "coordd recover"},
 		"replacement": {4, "", "even-voters", func(d *described, _ *report) { expect(d, 3) },
 			[]string{"m1, m2, m3 and m4", "member remove OLD_MEMBER", "add another member"}, "promote"},
-		"replacement with an archive": {4, "", "archive-few-founders", func(d *described, _ *report) {
-			expect(d, 3)
-			archive(d, "/archive").Restores = true
-		}, []string{"member remove OLD_MEMBER", "--expect 4"}, "promote"},
 		"one of five is gone":  {4, "", "even-voters", func(d *described, _ *report) { expect(d, 5) }, []string{"add another member"}, "member remove"},
 		"one of three is gone": {2, "", "even-voters", func(*described, *report) {}, []string{"add another member"}, "member remove"},
 		"names of members": {3, "", "clients-pass-as-members", func(_ *described, m2 *report) {

@@ -61,6 +61,13 @@ func hostPort(u string) string {
 	return strings.TrimSuffix(spelling.TrimScheme(u), "/")
 }
 
+func hostPorts(urls []string) (addresses []string) {
+	for _, u := range urls {
+		addresses = append(addresses, hostPort(u))
+	}
+	return addresses
+}
+
 // local reports whether a URL leads to another place on each machine.
 func local(u string) bool {
 	host, _, _ := net.SplitHostPort(hostPort(u))

@@ -18,7 +18,9 @@ import { Bar, Command, Icon, Outdated, Progress, clock, href, html, useLoad } fr
  *   working_voters: number, tolerated_failures: number, alarms: string[], last_backup_age_seconds: number | null, members: Member[],
  *   archive?: Archive, backup_fails?: string[], degraded_by?: string[], leader_moves?: Move[]}} Summary
  * @typedef {{from: string, to: string, age_seconds: number, evidence: string}} Move
- * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
+ * @typedef {{text: string, command?: string}} Step
+ * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: Step[], fallback?: boolean,
+ *   details?: string[], order?: string}} Finding
  * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
  * @typedef {{summary: Summary, revision: string, endpoint: string, findings?: Finding[], quotas?: Quota[], restricted: boolean, points: Record<string, Point[]>}} State
  * @typedef {{rate: number, p99Ms: number | null}} Calls
@@ -165,6 +167,22 @@ function Condition({ summary, revision }) {
     </section>`;
 }
 
+/** Shows the next step of a finding and its fallback, as `coordd doctor` does, and folds the rest. @param {{finding: Finding}} props */
+function Steps({ finding: { next, fallback, details, order } }) {
+  const show = (/** @type {Step} */ step) => html`<p>${step.text}</p>${step.command && html`<${Command}>${step.command}<//>`}`;
+  const first = (next ?? []).slice(0, fallback ? 2 : 1);
+  const later = (next ?? []).slice(first.length);
+  return html`
+    ${first.map(show)}
+    ${order && html`<${Command}>${order}<//>`}
+    ${(later.length > 0 || details) && html`
+      <details>
+        <summary>${later.length > 0 ? "Details and later steps" : "Details"}</summary>
+        ${details?.map((text) => html`<p class="muted">${text}</p>`)}
+        ${later.map(show)}
+      </details>`}`;
+}
+
 /** @param {{findings: Finding[], title: string}} props */
 function Findings({ findings, title }) {
   const kinds = { broken: ["bad", "Broken"], urgent: ["warn", "Urgent"], advice: ["info", "Advice"] };
@@ -177,7 +195,7 @@ function Findings({ findings, title }) {
           <div>
             <h3>${f.seen}</h3>
             <p class="muted">${f.means} <span class="name" title="See coordd manual docs/checks.md#${f.check}">(${f.check})</span></p>
-            ${f.next?.map((step) => html`<p>${step.text}</p>${step.command && html`<${Command}>${step.command}<//>`}`)}
+            <${Steps} finding=${f} />
           </div>
         </article>`)}
       ${findings.some((f) => f.next?.some((step) => step.command?.includes("--cacert CA_FILE"))) && html`

@@ -86,6 +86,9 @@ type Plan struct {
 	Seed restored.Seed
 }
 
+// Empty reports whether the plan is for a directory without data.
+func (p Plan) Empty() bool { return p.Action != reopen && p.Action != takeOver && p.Seed.Name == "" }
+
 // Choose returns the plan for a directory with the given facts. No later step chooses another action.
 func Choose(f Facts, cfg Config) (p Plan, err error) {
 	switch {
