@@ -55,7 +55,7 @@ func (f *archiveFolder) wantVerified(t *testing.T, program string, want archived
 // wantRestored checks the member that the current release restores with a key.
 func (f *archiveFolder) wantRestored(t *testing.T, want archivedState, key string, flags ...string) {
 	t.Helper()
-	m := restoredBy(t, f.command("restore", key, flags...))
+	m := restored(t, snapshotOf(t, f.command("restore", key, flags...)...))
 	m.Restart(t)
 	wantSame(t, stateOf(t, m).Contents, want.Contents)
 	m.Kill()
@@ -94,7 +94,7 @@ func (f *archiveFolder) reads(t *testing.T, want archiveAnswers) {
 		if key == f.lastKey {
 			continue
 		}
-		r := cluster.Run(t, limit, f.command("restore", key, "--data-dir", t.TempDir())...)
+		r := cluster.Run(t, limit, f.command("restore", key, "--to-snapshot", filepath.Join(t.TempDir(), snapshotFile))...)
 		if r.Code == 0 || !strings.Contains(r.Stderr, "is encrypted") {
 			t.Errorf("a restore with the key %q: %+v", key, r)
 		}

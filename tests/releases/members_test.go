@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -79,18 +80,20 @@ func awaitLog(t *testing.T, m *cluster.Member, text string) {
 // restored returns a member that is not started, and whose data the current release has restored.
 func restored(t *testing.T, snapshot string, flags ...string) *cluster.Member {
 	t.Helper()
-	return restoredBy(t, append([]string{"snapshot", "restore", snapshot}, flags...))
-}
-
-// restoredBy is like restored, for any command that takes the flags of snapshot restore.
-func restoredBy(t *testing.T, command []string) *cluster.Member {
-	t.Helper()
 	m := cluster.NewMember(t, "restored")
-	restoreInto(t, cluster.Program(t), m, command)
+	restoreInto(t, cluster.Program(t), m, append([]string{"snapshot", "restore", snapshot}, flags...))
 	return m
 }
 
-// restoreInto runs such a command of a program, to create the data of a member.
+// snapshotOf runs a command line of backup restore with the current release, and returns the snapshot that it writes.
+func snapshotOf(t *testing.T, command ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), snapshotFile)
+	run(t, cluster.Program(t), append(command, "--to-snapshot", path)...)
+	return path
+}
+
+// restoreInto runs a command line of snapshot restore with a program, to create the data of a member.
 func restoreInto(t *testing.T, program string, m *cluster.Member, command []string) {
 	t.Helper()
 	run(t, program, append(command, "--data-dir", m.Dir, "--name", m.Name,

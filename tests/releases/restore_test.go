@@ -1,7 +1,6 @@
 package releases
 
 import (
-	"encoding/json"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -46,21 +45,5 @@ func TestRestoresOfTwoReleasesFormOneCluster(t *testing.T) {
 		}
 		c.SameHash(t, limit)
 		c.Kill()
-	}
-}
-
-func TestRestoresOfAnArchiveAgreeAboutTheCluster(t *testing.T) {
-	t.Parallel()
-	archive, _ := previous.storedArchive(t, archiveKinds[0])
-	for _, flags := range restoreFlags {
-		id := func(program string) string {
-			var out map[string]json.RawMessage
-			text := run(t, program, slices.Concat(archive.command("restore", "", "--data-dir", t.TempDir()), flags)...)
-			must.OK(t, json.Unmarshal([]byte(text), &out))
-			return string(out["cluster_id"])
-		}
-		if old, current := id(previous.program(t)), id(cluster.Program(t)); old == "" || current != old {
-			t.Errorf("%q: cluster %s with the previous release, but %s now", flags, old, current)
-		}
 	}
 }

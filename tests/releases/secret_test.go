@@ -169,11 +169,12 @@ func oldSecretWorks(t *testing.T, r *release) {
 		f.wantRevoked(t, m, revokedFolder)
 	}
 
-	for _, command := range [][]string{{"snapshot", "restore", f.path(snapshotFile)}, {"backup", "restore", f.path("archive")}} {
-		t.Run(command[0], func(t *testing.T) {
+	archived := snapshotOf(t, "backup", "restore", f.path("archive"))
+	for name, snapshot := range map[string]string{"snapshot": f.path(snapshotFile), "backup": archived} {
+		t.Run(name, func(t *testing.T) {
 			m := cluster.NewMember(t, "restored", f.flag())
 			useTLS(m)
-			restoreInto(t, current, m, command)
+			restoreInto(t, current, m, []string{"snapshot", "restore", snapshot})
 			serves(t, m)
 		})
 	}
