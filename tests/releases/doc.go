@@ -7,6 +7,8 @@
 //   - Its secrets and credentials keep working, and revoked credentials stay revoked.
 //   - Its dumps load, and a new dump of the same keys has the same text.
 //   - A rebuild or an order that it has begun can be finished, and the files that it has kept can be read.
+//   - So can a restore or a recovery by a command that no longer exists, and the rebuild on a read replica.
+//   - A cluster that has begun empty beside its backups serves, and these backups can still be restored.
 //   - A copy that it has made does not replace production.
 //
 // These files are in testdata, with keys that were created only for them. The flag -rewrite stores them again.

@@ -91,6 +91,7 @@ func TestOldRebuilds(t *testing.T) {
 				f, want := r.storedRebuild(t, stage)
 				f.serves(t, want.State)
 				f.othersJoin(t, want.State)
+				putAsRoot(t, f.Members[2], "after the upgrade")
 				f.keepsOldFiles(t, want.Kept)
 			})
 		}
