@@ -33,6 +33,7 @@
 //   - Start, shutdown and goroutines: [Node].
 //   - Flags, environment variables and files: [Config] and [Load].
 //   - Full disks: [IsDiskFull] and [AwaitSpace].
+//   - Disaster recovery: [PlanRebuild].
 //   - Tests: [NewTestConfig] and package coorddtest.
 //   - Migration from etcd: [Start] maps the names of etcd's package embed, and [APIVersion] lists minor differences.
 //

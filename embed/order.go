@@ -82,7 +82,7 @@ func PlanRebuild(ctx context.Context, cfg *Config, o RebuildOptions) (*RebuildPl
 	return plan, nil
 }
 
-// commandsInGo follows each refusal, whose next steps name commands and flags.
+// commandsInGo accompanies texts whose next steps name commands and flags.
 const commandsInGo = "In Go, PlanRebuild and its order replace `coordd rebuild` and `coordd rejoin`. " +
 	"Their flags are fields of RebuildOptions or Config, except --from and --force (docs/embedding.md#disaster-recovery)"
 

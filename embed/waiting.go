@@ -48,8 +48,14 @@ const (
 
 // warnOfLongStart starts a goroutine that logs why the member is not ready, until its start has a result. The parts of
 // a member log their waits at the level info, so this is only needed if the log hides that level, as the default does.
+//
+// Without a client port, doctor cannot connect, and the program may lack the CLI that the reasons name. So the warning
+// of such a member is always needed, and names the counterpart in Go.
 func (f *front) warnOfLongStart(name string) {
-	if f.lg.Level() != zap.WarnLevel {
+	inGo := zap.Skip()
+	if len(f.listeners.clients) == 0 {
+		inGo = zap.String("after-a-disaster", commandsInGo)
+	} else if f.lg.Level() != zap.WarnLevel {
 		return
 	}
 	f.serving.Go(func() error {
@@ -63,7 +69,7 @@ func (f *front) warnOfLongStart(name string) {
 			}
 			pause = time.Second
 			if reason := f.whyNot(); reason != "" {
-				f.lg.Warn("this member is not ready yet", zap.String("name", name), zap.String("reason", reason))
+				f.lg.Warn("this member is not ready yet", zap.String("name", name), zap.String("reason", reason), inGo)
 				pause = startReminder
 			}
 		}
