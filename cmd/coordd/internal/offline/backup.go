@@ -30,6 +30,10 @@ web_identity_token_file or credential_source. With credential_source, you must s
 the role with the keys of credentials=iam or of the environment. Roles with mfa_serial are not supported.
 AWS_ENDPOINT_URL_STS selects the server that issues the keys of a role.
 
+A credential_process runs without a shell, so quote a path or an argument with spaces. It must print its keys within
+20 s. It runs again before they expire, within an hour if they have no Expiration, and when the server refuses them.
+Save the files of the profiles as UTF-8 without a byte order mark.
+
 The other settings of a profile count only if AWS_PROFILE names the profile, or if the keys come from it.
 AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true turns off the profile's endpoints, but not those in variables.`
 
