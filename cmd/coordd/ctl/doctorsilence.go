@@ -11,9 +11,13 @@ import (
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
+// startSteps comes before disasterSteps if an endpoint is down.
+const startSteps = `first start the members that are down, with their data, which loses nothing
+  if a member does not start, examine its files: coordd doctor --data-dir DIR
+  `
+
 // disasterSteps is the advice of doctor if no member describes the cluster.
-const disasterSteps = `if a member does not start, examine its files: coordd doctor --data-dir DIR
-  only if most members have lost their data, or have damaged files, rebuild the cluster (docs/recovery.md#rebuild-the-cluster):
+const disasterSteps = `only if most members have lost their data, or have damaged files, rebuild the cluster (docs/recovery.md#rebuild-the-cluster):
     1. coordd rebuild --dry-run   on each machine: compares its data with the archive and the backups
     2. coordd rebuild             on ONE machine, with all members stopped; then start that member
     3. coordd rejoin              on each other machine; then start its member
@@ -38,6 +42,9 @@ func withDisasterSteps(err error, answers []doctor.Answer) error {
 		if errtext.RefusalReason(a.Err) == "" && (answered(a) || lacksDNS(a)) {
 			return err
 		}
+	}
+	if slices.ContainsFunc(answers, func(a doctor.Answer) bool { return !answered(a) }) {
+		return exit.AdviseFurther(err, startSteps+disasterSteps)
 	}
 	return exit.AdviseFurther(err, disasterSteps)
 }

@@ -60,6 +60,12 @@ func newMemberAdd(s *settings) *cobra.Command {
 					p.Note("Warning: a member cannot start with a comma or an equals sign in its name. " +
 						"Choose another name in ETCD_NAME and ETCD_INITIAL_CLUSTER; you need not add the member again.")
 				}
+				named := func(m *rpcpb.Member) bool { return m.Name == args[0] }
+				if i := slices.IndexFunc(r.Members, named); i >= 0 && args[0] != "" && args[0] != "default" {
+					p.Note("Warning: member %x has this name already, so the new member cannot start with it. Choose another "+
+						"name in ETCD_NAME and ETCD_INITIAL_CLUSTER, or, if the old member is gone for good, "+
+						"run `coordd member remove %[1]x`.", r.Members[i].ID)
+				}
 				return p.Show(memberAddView(r, args[0], learner, s.Hex))
 			})
 		},
@@ -109,7 +115,8 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) o
 			}
 		}
 		for _, m := range r.Members {
-			if m.Name != "" { // otherwise it is the new member, or another one that has never started
+			// A member without a name has never started. The URLs of a namesake would count as those of the new member.
+			if m.Name != "" && m.Name != name {
 				list(m.Name, m)
 			}
 		}

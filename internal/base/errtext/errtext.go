@@ -18,11 +18,9 @@ const RestoredWaits = "it has restored data, and waits for the other founders"
 // WaitsForFounders reports whether a member is not ready because its restored data have no cluster yet.
 func WaitsForFounders(reason string) bool { return strings.HasPrefix(reason, RestoredWaits) }
 
-// EmptyWaits begins the reason of a member that waits with an empty data directory, in the same way.
+// EmptyWaits begins the reason of a member that waits with an empty data directory. It is only for people:
+// programs read the field Waiting.Empty.
 const EmptyWaits = "it has no data and waits for a cluster"
-
-// WaitsEmpty reports whether a member is not ready because it has no data, and no cluster has admitted it.
-func WaitsEmpty(reason string) bool { return strings.HasPrefix(reason, EmptyWaits) }
 
 // OrderWaits begins the reason of a member that waits because of --rebuild, in the same way.
 const OrderWaits = "it follows the order of --rebuild"

@@ -56,7 +56,7 @@ func (e *exam) rebuildSteps(condition string) []Step {
 	// Without positions, only the plans compare the entries that are not known to be committed.
 	if others := without(x.unseen, m); len(others) > 0 {
 		next = append(next, Step{
-			"That plan cannot see the files on other machines, and even damaged files may have the only copy of the last " +
+			"A rebuild cannot see the files on other machines, and even damaged files may have the only copy of the last " +
 				"writes. So see the plan on EACH other machine (" + names(others) + "), unless its disk is lost or empty, " +
 				"with its member's settings:",
 			"coordd rebuild --dry-run",

@@ -1,0 +1,65 @@
+package ctl
+
+import (
+	"os"
+	"sync"
+	"testing"
+
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testlong"
+)
+
+// foundBySeeds starts m1, m2 and m3 with --join and --expect 3. A member at the host "again" is named m3.
+func (l *lab) foundBySeeds() {
+	l.found("m1", "m2", "m3")
+	l.restart(func(c *embed.Config) {
+		c.InitialCluster = ""
+		c.Join = []string{"m1:2380", "m2:2380", "m3:2380"}
+		c.Expect = 3
+		if c.Name == "again" {
+			c.Name = "m3"
+		}
+	})
+}
+
+// The machine m3 is created again at a new address. No other member needs an edit.
+func TestNewMemberWaitsForItsName(t *testing.T) {
+	testlong.Skip(t)
+	inLab(t, func(l *lab) {
+		l.foundBySeeds()
+		l.stop("m3")
+		var waiter sync.WaitGroup
+		waiter.Go(func() { l.start("again") })
+		l.settle()
+		l.lacks("member list", "again")
+		l.want("get k --endpoints again:2379", 1, "its name is taken", "coordd member remove")
+
+		l.lacks("member remove m3", "--join")
+		waiter.Wait()
+		l.settle()
+		l.want("status", 0, "3 of 3 work")
+		l.findings("")
+		l.want("member add m2 --peer-urls http://m4:2380", 0, "has this name already", "m2=http://m4:2380")
+	})
+}
+
+// One member is down, and another has lost its disk. Starting the first brings both back.
+func TestDoctorAdvisesStartBeforeRebuild(t *testing.T) {
+	testlong.Skip(t)
+	inLab(t, func(l *lab) {
+		l.foundBySeeds()
+		l.stop("m2", "m3")
+		must.OK(l.t, os.RemoveAll(l.path("m2")))
+		var waiter sync.WaitGroup
+		waiter.Go(func() { l.start("m2") })
+		l.settle()
+		l.wantOneScreen(l.want("doctor", 1, "m2 runs, but has no data", "whether m3 has newer data", "start m3 with its data"))
+		l.want("doctor --endpoints m3:2379", 1, "first start the members that are down")
+
+		l.start("m3")
+		waiter.Wait()
+		l.settle()
+		l.want("status", 0, "3 of 3 work")
+	})
+}
