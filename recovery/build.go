@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/member"
 )
 
@@ -27,6 +28,8 @@ type Report struct {
 	AbsentLearners []*member.Member
 	// Warnings name what else of the data of etcd is missing.
 	Warnings []string
+	// Sessions describes the end of the sessions. They go on if the data are complete.
+	Sessions sessions.Report
 }
 
 // Complete reports whether the new cluster has everything that the old one has acknowledged. This is so

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/recovery/etcdwal"
 )
 
@@ -16,7 +17,7 @@ import (
 // part in the cluster.
 //
 // If nothing can be missing, the revisions continue without a gap. Otherwise the new cluster is a
-// successor, see [datadir.New].
+// successor, see [datadir.New], and its sessions end.
 func Import(
 	ctx context.Context,
 	from []datadir.Dir,
@@ -35,10 +36,21 @@ func Import(
 				return n, err
 			}
 			r = data.Report
-			n, err = found(fmt.Sprintf("%s/%d/%d/%d/%t",
-				data.newest.cluster, r.Term, r.Index, data.revision, r.Complete()))
-			n.Fill = data.move
-			n.Successor = !r.Complete()
+			name := fmt.Sprintf("%s/%d/%d/%d/%t", data.newest.cluster, r.Term, r.Index, data.revision, r.Complete())
+			if r.Complete() {
+				n, err = found(name)
+				n.Fill = data.move
+				return n, err
+			}
+			n, err = found(name + sessions.Ended)
+			n.Successor = true
+			n.Fill = func(path string) (err error) {
+				if err := data.move(path); err != nil {
+					return err
+				}
+				r.Sessions, err = sessions.End(ctx, path, sessions.Options{})
+				return err
+			}
 			return n, err
 		}, datadir.Options{})
 	})

@@ -14,10 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/requestpb"
-	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/member"
@@ -195,73 +192,6 @@ func TestForceCutShort(t *testing.T) {
 				t.Fatalf("after %d operations: %q, %d members, or the lock is held", after, got, c.members(0))
 			}
 			c.stop(0)
-		}
-	})
-}
-
-// holdLock takes a lock with a session of a minute.
-func holdLock(t *testing.T, n *Node) {
-	t.Helper()
-	must.Get(n.Leases().LeaseGrant(t.Context(), &rpcpb.LeaseGrantRequest{ID: 0x1f, TTL: 60}))(t)
-	must.Get(n.Put(t.Context(), &rpcpb.PutRequest{Key: []byte("lock/1f"), Lease: 0x1f}))(t)
-}
-
-// holdsLock reports whether the session of holdLock has its lock. Otherwise a stand-in must keep the lock taken.
-func holdsLock(t *testing.T, n *Node) bool {
-	t.Helper()
-	leases := lockLeases(t, n)
-	if len(leases) != 1 {
-		t.Fatalf("the lock has keys of the leases %x", leases)
-	}
-	return leases[0] == 0x1f
-}
-
-// lockLeases returns the leases of the lock's keys.
-func lockLeases(t *testing.T, n *Node) (leases []int64) {
-	t.Helper()
-	must.Get(n.Range(t.Context(), &rpcpb.RangeRequest{Key: []byte("lock/"), RangeEnd: []byte("lock0")}, func(row []byte) error {
-		var kv kvpb.KeyValue
-		err := kv.UnmarshalVT(row)
-		leases = append(leases, kv.Lease)
-		return err
-	}))(t)
-	return leases
-}
-
-// A cluster of one loses no writes, so its sessions go on.
-func TestForceKeepsSessionsOfSoleMember(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1).run()
-		holdLock(t, c.nodes[0])
-		c.stopAll()
-		c.cfgs[0].ForceNewCluster = true
-		c.ready(c.start(0))
-		if !holdsLock(t, c.nodes[0]) {
-			t.Error("the session has ended")
-		}
-	})
-}
-
-// A member that joins a forced cluster gets its data with the sessions ended, although no entry describes that.
-func TestForceEndsSessionsForLaterMembers(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 2).run()
-		holdLock(t, c.nodes[0])
-		c.stopAll()
-		c.cfgs[0].ForceNewCluster = true
-		c.cfgs[0].InitialCluster = c.cfgs[0].Name + "=" + c.cfgs[0].PeerURLs[0]
-		c.ready(c.start(0))
-		c.cfgs[0].ForceNewCluster = false
-		i := c.join()
-		added := c.nodes[i]
-		if holdsLock(t, c.nodes[0]) || holdsLock(t, added) {
-			t.Error("the session goes on")
-		}
-		time.Sleep(62 * time.Second)
-		if leases := lockLeases(t, added); len(leases) > 0 {
-			t.Errorf("after its TTL, the lock has keys of the leases %x", leases)
 		}
 	})
 }

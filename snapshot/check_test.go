@@ -120,6 +120,7 @@ func TestRestoreInPieces(t *testing.T) {
 			data[from+bytes.Index(data[from:], value)] = 'w'
 		}
 		r := restoring(withSum(t, data), filepath.Join(t.TempDir(), "new"))
+		r.KeepLeases = true
 		var copied int64
 		r.Progress = func(done, _ int64) { copied = done }
 		if from >= 0 {

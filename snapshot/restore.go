@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -33,6 +34,11 @@ type Restoring struct {
 	KeepRevisions bool
 	// Clock is the clock by which the revision is raised otherwise. The default is that of the snapshot.
 	Clock apply.Clock
+	// KeepLeases lets the sessions go on, as KeepRevisions does. A lock that was released after the snapshot can then
+	// have two holders.
+	KeepLeases bool
+	// OnSessions, if it is set, is called with what has happened to the sessions, if they have ended.
+	OnSessions func(sessions.Report)
 
 	// Force, if it is set, accepts a damaged file that can still be read, and is called with the damage. The
 	// new cluster takes the data for correct. Without Force, the error of Restore wraps [ErrDamaged].
@@ -54,22 +60,55 @@ func Restore(ctx context.Context, r Restoring) (_ datadir.New, err error) {
 	if err != nil {
 		return datadir.New{}, err
 	}
-	n, err := r.founder(fmt.Sprintf("%x", sum))
+	data := fmt.Sprintf("%x", sum)
+	ends := r.endsSessions(ctx)
+	if ends {
+		data += sessions.Ended
+	}
+	n, err := r.founder(data)
 	if err != nil {
 		return datadir.New{}, err
 	}
-	n.Fill = func(path string) error { return r.fill(ctx, path) }
+	n.Fill = func(path string) error {
+		if err := r.fill(ctx, path); err != nil || !ends {
+			return err
+		}
+		return r.endSessions(ctx, path)
+	}
 	if r.AsCopy {
 		n.Fill = splitbrain.FillAsCopy(n.Fill)
 	}
 	return n, r.Dir.Restore(n, datadir.Options{})
 }
 
+// endsSessions reports whether the snapshot may have sessions that must end.
+func (r Restoring) endsSessions(ctx context.Context) bool {
+	if r.KeepLeases || r.KeepRevisions {
+		return false
+	}
+	// The copy reports damage, or accepts it.
+	found, err := sessions.InFile(ctx, r.Path)
+	return found || err != nil
+}
+
+// endSessions ends the sessions in the copy at path. Each initial member gets the same result, whenever it does that.
+func (r Restoring) endSessions(ctx context.Context, path string) error {
+	report, err := sessions.End(ctx, path, sessions.Options{})
+	if err != nil {
+		return fmt.Errorf("cannot end the sessions: %w; to keep them, stop all programs that use locks, and add --keep-leases", err)
+	}
+	if r.OnSessions != nil {
+		r.OnSessions(report)
+	}
+	return nil
+}
+
 // founder returns the description of the new member, without its Fill. data identifies the restored state.
 //
 // The ids differ from those of the old cluster, even if the URLs and the token are the same. So members of
 // one cluster that still run do not take part in the other. Founders also get different ids unless they
-// agree about the data, the revisions and AsCopy. The words in the token decide stored ids, so they never change.
+// agree about the data, the sessions, the revisions and AsCopy. The words in the token decide stored ids, so they
+// never change.
 func (r Restoring) founder(data string) (datadir.New, error) {
 	if r.AsCopy {
 		data += " with --as-copy"

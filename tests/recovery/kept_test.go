@@ -60,6 +60,24 @@ func TestRebuildNamesLongLocks(t *testing.T) {
 	run(t, "lease", "keep-alive", "--once", "2f", "--endpoints", m.ClientURL)
 }
 
+// The restore of a snapshot names the lock that outlasts it, as a rebuild does.
+func TestRestoreNamesLongLocks(t *testing.T) {
+	t.Parallel()
+	snapshot := save(t, withLocks(t, 1).Members[0])
+	m := cluster.NewMember(t, "new")
+	r := cluster.Run(t, limit, append([]string{"snapshot", "restore", snapshot}, founder(m)...)...)
+	free := regexp.MustCompile(`coordd (lease revoke [0-9a-f]{16})`).FindAllStringSubmatch(r.Stderr, -1)
+	if r.Code != 0 || len(free) != 1 || strings.Contains(r.Stderr, keepsSessions) {
+		t.Fatalf("one command should free the lock: %+v", r)
+	}
+	m.Restart(t)
+	run(t, append(strings.Fields(free[0][1]), "--endpoints", m.ClientURL)...)
+	keys := strings.Fields(run(t, "get", "", "--prefix", "--keys-only", "--endpoints", m.ClientURL))
+	if len(keys) != 3 || !slices.Equal(keys[:2], []string{"data", "q/claims/1"}) || keys[2] == "short/1f" {
+		t.Errorf("the keys are %q, want the data, the claim and the renamed short lock", keys)
+	}
+}
+
 // Each command that keeps the sessions warns of them, and no command warns of data without any.
 func TestKeptSessionsCauseWarning(t *testing.T) {
 	testlong.Skip(t)
@@ -75,16 +93,12 @@ func TestKeptSessionsCauseWarning(t *testing.T) {
 		term := must.Get(dial(t, source).Status(t.Context(), new(pb.StatusRequest)))(t).RaftTerm
 		all.Kill()
 		for _, command := range [][]string{
-			{"snapshot", "restore", snapshot},
-			{"recover", "--from", source.Dir, "--force"},
+			{"snapshot", "restore", snapshot, "--keep-leases"},
+			{"snapshot", "restore", snapshot, "--keep-revisions"},
 			{"rebuild", "--keep-leases", "--force", "--use", snapshot, "--yes", "--on", "new", "--"},
 		} {
 			m := cluster.NewMember(t, "new")
-			flags := founder(m)
-			if command[0] == "recover" {
-				flags = []string{"--data-dir", m.Dir, "--initial-advertise-peer-urls", m.PeerURL}
-			}
-			r := cluster.Run(t, limit, append(command, flags...)...)
+			r := cluster.Run(t, limit, append(command, founder(m)...)...)
 			if r.Code != 0 || strings.Contains(r.Stderr, keepsSessions) != hasSessions {
 				t.Fatalf("%s, with sessions %t: %+v", command[0], hasSessions, r)
 			}
@@ -96,8 +110,8 @@ func TestKeptSessionsCauseWarning(t *testing.T) {
 		}
 		source.Use(cluster.Program(t), "--force-new-cluster")
 		source.Restart(t)
-		if warned := strings.Contains(source.WholeLog(), "keeps the sessions"); warned != hasSessions {
-			t.Errorf("--force-new-cluster, with sessions %t: warned is %t", hasSessions, warned)
+		if ended := strings.Contains(source.WholeLog(), "ended the sessions"); ended != hasSessions {
+			t.Errorf("--force-new-cluster, with sessions %t: ended is %t", hasSessions, ended)
 		}
 		// The cluster keeps its id, and the lost member may have had a higher term.
 		if forced := must.Get(dial(t, source).Status(t.Context(), new(pb.StatusRequest)))(t).RaftTerm; forced < term+1000 {

@@ -17,6 +17,10 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
+// Ended is added to the text from which initial members derive their ids, if they call [End] without a time. So they
+// form no cluster with members that have kept the sessions. It must change with each change of End's result.
+const Ended = " with the sessions ended by rules 1"
+
 // batchRevisions is the number of revisions that are published together. Each publication makes the index copy nodes.
 const batchRevisions = 100
 
@@ -51,8 +55,11 @@ func End(ctx context.Context, path string, o Options) (r Report, err error) {
 	if err := end(ctx, m, sessions, &r); err != nil {
 		return r, err
 	}
-	r.Final = m.Members.Level() == member.FirstLevel && !o.Now.IsZero()
-	if !r.Final {
+	switch {
+	case o.Now.IsZero(): // the start chooses the digits
+	case m.Members.Level() == member.FirstLevel:
+		r.Final = true
+	default:
 		record(m, found)
 	}
 	return r, m.Commit(true)

@@ -315,6 +315,36 @@ func TestRevisionAtStart(t *testing.T) {
 	}
 }
 
+// Without a time, the stand-ins skip the first lost writes, and the start continues by the clock as if they had not.
+func TestRevisionsWithoutTime(t *testing.T) {
+	short, long := apply.ShortClock.At(now), apply.LongClock.At(now)
+	for name, test := range map[string]struct {
+		level          member.Level
+		revision, want int64
+	}{
+		"never restored":        {member.MaxLevel, 10, short},
+		"restored before":       {member.MaxLevel, short - 1<<20, short},
+		"restored a second ago": {member.MaxLevel, short - 1<<16, short},
+		"16 digits":             {member.MaxLevel, long - 1<<20, long},
+		"first level":           {member.FirstLevel, 10, long},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newData(t, test.level)
+			d.grant(1, 10)
+			d.put("lock", "holder", 1)
+			must.OK(t, d.KV.Raise(test.revision))
+			d.Publish()
+			r := d.end(Options{})
+			if kv := d.keys()[0]; kv.Lease == 1 || kv.CreateRevision <= max(test.revision+1000, 1e12) {
+				t.Errorf("the stand-in has the key %v", kv)
+			}
+			if got := d.start(r, now); got != test.want {
+				t.Errorf("the cluster begins at revision %d, want %d", got, test.want)
+			}
+		})
+	}
+}
+
 // The start of the member warns of a wrong clock by the time of the last write.
 func TestTimesStayUntilStart(t *testing.T) {
 	d := newData(t, member.MaxLevel)

@@ -206,7 +206,7 @@
 // key (fixtures).
 //
 //   - Before the programs reach it, each initial member has exactly the state that a model derives from the source
-//     (stage.ended). After --keep-leases, recover, --force-new-cluster or the restore of a snapshot, it has the source.
+//     (stage.ended). After --keep-leases, it has the source.
 //   - If the sessions have ended, no old fence passes, tokens rise, and no two holders overlap. Each program gets its
 //     lock again, the leases that nobody knows expire, and the hashes of the members agree.
 //   - The revision keeps the digits of its clock, also if the time steps back between the command and the start.

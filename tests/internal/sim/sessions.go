@@ -42,7 +42,7 @@ var (
 		{"two rebuilds after lost quorums", false, inTurn(afterLostQuorum, afterLostQuorum)},
 		{"point-in-time recovery, then an automatic restore", true, inTurn(toPointInTime, automatically)},
 		{"automatic restore, then point-in-time recovery", true, inTurn(automatically, toPointInTime)},
-		{"recover or --force-new-cluster", false, (*outliver).recoverInPlace},
+		{"--force-new-cluster", false, (*outliver).forceInPlace},
 	}
 )
 
@@ -62,6 +62,8 @@ type outliver struct {
 	terms map[uint64]uint64
 	// firstLevel is set if the members hold the format level back, so that leases have no details and revisions 16 digits.
 	firstLevel bool
+	// timeless is set if the sessions end without a time. Their keys then get revisions below the revision clock.
+	timeless bool
 }
 
 // Sessions runs the drill of programs that outlive their cluster for a seed. It must be called in a testing/synctest
@@ -279,36 +281,35 @@ func (u *outliver) restoreSnapshotTwice() {
 	u.save(x)
 	var source stage
 	u.must(source.readFile(x.snapshots[0].path))
+	u.timeless = true
 	for round := range 2 {
 		if round > 0 {
 			u.elect()
 		}
 		u.loseAll()
 		u.restoreAt(x, x.snapshots[0], x.urls())
-		if u.checkKept(source, x.members()...); u.failed() {
+		if u.checkEnded(source, x.members()...); u.failed() {
 			return
 		}
+		u.checkHashes()
 	}
 }
 
-// recoverInPlace makes a new cluster of one voter, with the tools that keep the leases.
-func (u *outliver) recoverInPlace() {
-	// These tools differ in what they do with uncommitted entries, so there must be none.
-	u.programs.disconnect()
-	time.Sleep(lockDelay + 2*time.Second)
+// forceInPlace makes a new cluster of one voter that has missed the last seconds, with --force-new-cluster.
+func (u *outliver) forceInPlace() {
 	s := u.shuffled()[0]
 	u.crash(s.member)
-	// With --force-new-cluster, the cluster keeps its id, and its member knows nothing of these terms.
+	// The cluster keeps its id, and its member knows nothing of these terms.
 	u.elect()
 	u.loseAll()
 	source := u.stateOnDisk(s)
-	if u.oneIn(2) {
-		u.byRecover(s.member)
-	} else {
-		u.byForce(s.member)
-	}
+	u.byForce(s.member)
 	u.boot(s.member)
-	u.checkKept(source, s.member)
+	successors := u.checkEnded(source, s.member)
+	u.stations = []*station{s}
+	u.production.hosts = []*host{s.host}
+	u.programs.reconnect()
+	u.checkResumed(successors)
 }
 
 // stateInArchive returns the state that the archive has for a target.

@@ -175,9 +175,10 @@ func (u *outliver) checkEnded(source stage, group ...*member) (successors []int6
 		u.checkState(group[i], got, want)
 	}
 	for i, w := range rewrites {
+		byClock := w.to > used && digits(w.to) == digits(states[0].revision)
 		switch {
 		case u.failed():
-		case w.to <= max(used, source.revision) || w.to > states[0].revision || digits(w.to) != digits(states[0].revision):
+		case w.to <= source.revision || w.to > states[0].revision || !byClock && !u.timeless:
 			u.violate("%s is written again at revision %d; the lost cluster has used those up to %d, and the new one begins at %d",
 				w.key, w.to, used, states[0].revision)
 		case i > 0 && cmp.Compare(rewrites[i-1].from, w.from) != cmp.Compare(rewrites[i-1].to, w.to):

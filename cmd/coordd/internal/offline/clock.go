@@ -54,7 +54,6 @@ func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
 		_, _ = fmt.Fprint(cmd.ErrOrStderr(), clockNotes[clockOf(d)]) // the command has succeeded
 	}
 	warnOfRevocations(cmd, d)
-	warnOfSessions(cmd, d)
 	warnOfClockInData(cmd, d)
 }
 

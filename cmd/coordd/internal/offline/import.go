@@ -89,6 +89,7 @@ func NewImport(s *Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		noteSessions(cmd, report.Sessions)
 		clock.note(cmd, dir)
 		return s.Printer(cmd).Show(importedView(&report, founder, dir.Root))
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snapshot"
@@ -312,7 +313,7 @@ func NewSnapshotRestore(s *Settings) *cobra.Command {
 			"them with the same snapshot and the same --initial-cluster. Without --initial-cluster, each machine gets a separate cluster.\n" +
 			"Start the members only when the command has succeeded for all of them.\n\n" + memberSettingsHelp + "\n\n" +
 			"The new cluster starts at a revision above all that the old one can have used. So watchers and caches learn that they\n" +
-			"must read again, and fencing tokens never repeat.",
+			"must read again, and fencing tokens never repeat. The sessions end, so programs must register, lock and campaign again.",
 		Example: "  coordd snapshot restore backup.db --config-file /etc/coordd/coordd.yaml\n" +
 			"  coordd snapshot restore backup.db --env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd\n" +
 			"  coordd snapshot restore backup.db --name m1 --initial-advertise-peer-urls http://m1:2380 \\\n" +
@@ -336,10 +337,13 @@ func NewSnapshotRestore(s *Settings) *cobra.Command {
 		}
 		r.Path = args[0]
 		r.NoSum = *noSum
+		var ended sessions.Report
+		r.OnSessions = func(report sessions.Report) { ended = report }
 		made, err := restore(cmd, *force, r)
 		if err != nil {
 			return err
 		}
+		noteSessions(cmd, ended)
 		to.finish(cmd, r.Dir, made)
 		return s.Printer(cmd).Show(restoredView(r.Dir.Root, made.Self, made.Cluster))
 	}

@@ -2,6 +2,7 @@ package offline
 
 import (
 	"cmp"
+	"io"
 	"net"
 	"strings"
 
@@ -10,11 +11,13 @@ import (
 
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/internal/forming/sessions"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -22,7 +25,7 @@ import (
 // restoreFlags describe the member that a restore creates.
 type restoreFlags struct {
 	name, dir, walDir, advertised, cluster, token string
-	keep, mark, asCopy                            bool
+	keep, keepLeases, mark, asCopy                bool
 	bump                                          uint64
 	clock                                         clockFlag
 
@@ -37,7 +40,8 @@ func (o *restoreFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.advertised, "initial-advertise-peer-urls", "http://localhost:2380", "URLs of this member for the other members, separated by commas")
 	f.StringVar(&o.cluster, "initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as name=url,name=url; if omitted, only this member")
 	f.StringVar(&o.token, "initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
-	f.BoolVar(&o.keep, "keep-revisions", false, "start at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
+	f.BoolVar(&o.keep, "keep-revisions", false, "start at the revision of the snapshot, with its history and sessions; for copies that no client of the old cluster uses")
+	f.BoolVar(&o.keepLeases, "keep-leases", false, "let the sessions go on; unsafe while their programs run, because a lock can get two holders")
 	f.BoolVar(&o.asCopy, "as-copy", false, asCopyUsage)
 	o.clock.register(f)
 	f.Uint64Var(&o.bump, "bump-revision", 0, "accepted for scripts; the revision is always raised")
@@ -111,6 +115,7 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 		Token:         o.token,
 		AsCopy:        o.asCopy,
 		KeepRevisions: o.keep,
+		KeepLeases:    o.keepLeases,
 		Clock:         o.clock.Clock,
 	}, err
 }
@@ -118,6 +123,9 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 // finish gives the restored files to the member's user, and prints what the operator must know before the start.
 func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.New) {
 	o.clock.note(cmd, d)
+	if o.keep || o.keepLeases {
+		warnOfSessions(cmd, d)
+	}
 	giveToOwner(cmd, d)
 	if !o.asCopy {
 		terminal.Note(cmd, bothWays)
@@ -127,6 +135,14 @@ func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.Ne
 			"The same restore on another machine creates a separate cluster.")
 		terminal.Note(cmd, "For more members, start only this one, and run `coordd rejoin` on the other machines.")
 	}
+}
+
+// noteSessions tells the operator what has happened to the sessions.
+func noteSessions(cmd *cobra.Command, r sessions.Report) {
+	var w output.Lines
+	printEnded(&w, &r)
+	printClaims(&w, &r)
+	_, _ = io.WriteString(cmd.ErrOrStderr(), w.String()) // the command has succeeded
 }
 
 // giveToOwner gives the files that root has created in d to the member's user, and warns if that fails.
