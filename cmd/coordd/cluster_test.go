@@ -262,6 +262,32 @@ func TestClusterTakesTheFlagsThatDoctorAdvises(t *testing.T) {
 	}
 }
 
+// The data are deleted, but not the snapshots. The command names the steps that work for a local cluster.
+func TestClusterAgainBesideItsSnapshots(t *testing.T) {
+	testlong.Skip(t)
+	c, backups := newLocalCluster(t), filepath.Join(t.TempDir(), "backups")
+	line := c.line() + "--backup-interval 1s --backup-keep 1000 --backup-dir " + backups
+	out, done, stop := background(t, strings.Fields(line)...)
+	defer stop()
+	out.wait(t, "Interrupt with ^C", 1, done)
+	succeeds(t, "put k kept"+c.at(1))
+	var saved []string
+	testbed.Eventually(t, "a snapshot", func() error {
+		if saved, _ = filepath.Glob(filepath.Join(backups, "*Z-2.db")); len(saved) == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+	stop()
+	must.OK(t, os.RemoveAll(c.dir))
+
+	out = serving(t, line, "move "+backups+" away")
+	must.OK(t, os.Rename(backups, backups+".old"))
+	out.wait(t, "Interrupt with ^C", 1, nil)
+	succeeds(t, "revert --all --yes --from-snapshot "+filepath.Join(backups+".old", filepath.Base(saved[0]))+c.at(1))
+	c.has("kept")
+}
+
 // A cluster that has lost its quorum never becomes ready, and that is when it needs a restore.
 func TestClusterRestoreWithoutQuorum(t *testing.T) {
 	c, archive := newLocalCluster(t), t.TempDir()

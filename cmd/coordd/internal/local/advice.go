@@ -56,8 +56,13 @@ If something fails, run %[3]s doctor%[2]s
 // startActivity describes the wait for the first start of the members.
 func (c Cluster) startActivity() string {
 	activity := "waiting for the members, whose logs say why"
-	if c.Archive != "" {
-		activity += " (if most have lost their data, run `" + c.command("restore") + "` in another terminal)"
+	switch {
+	case c.Archive != "":
+		activity += " (if most have lost their data, run `" + c.command("restore") + "` in another terminal; " +
+			"to begin empty, move all backups away)"
+	case c.BackupDir != "":
+		activity += " (if all have lost their data, move " + c.BackupDir + " away, so that they begin empty; " +
+			"`" + programName() + " revert --all --from-snapshot FILE` then brings the keys of a snapshot back)"
 	}
 	return activity
 }

@@ -40,6 +40,7 @@ type Cluster struct {
 
 	// The following fields are set by Settle and Run. Like WALDir and SecretFile, they are then absolute.
 	Archive           string // is the value of --backup-url
+	BackupDir         string // is the value of --backup-dir
 	CertFile, KeyFile string // are "" without --tls
 }
 
@@ -108,6 +109,7 @@ func (c *Cluster) Settle(given func(flag string) bool) error {
 	if err != nil {
 		return err
 	}
+	c.BackupDir = absolute(loaded.Config.Backup.Dir)
 	if c.Archive = loaded.Config.Archive.URL; !strings.Contains(c.Archive, "://") {
 		c.Archive = absolute(c.Archive)
 	}

@@ -25,7 +25,8 @@ import (
 )
 
 // stillLooking is the objection of a member until it has seen its backups.
-const stillLooking = "has not seen yet whether it has backups"
+const stillLooking = "has not seen yet whether it has backups: if this lasts, check that --backup-url and " +
+	"--backup-dir respond"
 
 // backups are the places in which a member without data may find those of an earlier cluster. One goroutine at a time
 // may use them.
@@ -125,11 +126,15 @@ func watchBackups(ctx context.Context, c Config) (objection func() string, stop 
 			if text := b.objection(ctx); ctx.Err() == nil {
 				last.Store(text)
 			}
-			// The longer the member waits, the less often it lists the archive.
-			_ = backoff.Sleep(ctx, min(max(time.Since(began)/10, c.Tick), goneAfter))
+			_ = backoff.Sleep(ctx, c.pauseSince(began, goneAfter))
 		}
 	})
 	return func() string { return last.Load().(string) }, func() { cancel(); looking.Wait() }
+}
+
+// pauseSince returns the pause before the next look. The longer a member has waited, the less often it looks.
+func (c Config) pauseSince(began time.Time, longest time.Duration) time.Duration {
+	return min(max(time.Since(began)/10, c.Tick), longest)
 }
 
 // awaitEmptyBackups returns when the initial member n of Config.InitialCluster may create its files: no member that
@@ -160,7 +165,7 @@ func awaitEmptyBackups(ctx context.Context, c Config, n datadir.New) (err error)
 			logged = reason
 			c.Logger.Warn("this member has no data and waits for a cluster", zap.String("reason", reason))
 		}
-		if backoff.Sleep(ctx, c.Tick) != nil {
+		if backoff.Sleep(ctx, c.pauseSince(began, c.ElectionTimeout)) != nil {
 			return fmt.Errorf("stopped before this member had a cluster: %w; it has waited because %s", ctx.Err(), reason)
 		}
 	}
