@@ -116,7 +116,7 @@ func TestEmptyStartByMistake(t *testing.T) {
 	first := list(t, dir).Periods[0]
 	refused(t, "name the one above it", "backup", "list", filepath.Join(dir, first.Origin))
 
-	c.Start(t)
+	beginEmpty(t, c, dir)
 	awaitOutput(t, "archive-shared", "doctor", "-w", "json", "--endpoints", m.ClientURL)
 	wipe(t, m)
 	refused(t, "several clusters", "backup", "verify", dir, "--latest")
@@ -346,7 +346,11 @@ func TestWrongSettings(t *testing.T) {
 		"correct AWS_ACCESS_KEY_ID":         {b.url, "AWS_ACCESS_KEY_ID=" + secretKey},
 		"correct AWS_SECRET_ACCESS_KEY":     {b.url, "AWS_SECRET_ACCESS_KEY=wrong-" + secretKey},
 	} {
-		m := cluster.NewMember(t, "m", "--backup-url", c.url)
+		m := cluster.NewMember(t, "m")
+		// A first start would wait for the bucket.
+		m.Restart(t)
+		m.Stop()
+		m.Use(cluster.Program(t), "--backup-url", c.url)
 		m.Launch = func(cmd *exec.Cmd) (func(), error) { cmd.Env = append(cmd.Env, c.env); return func() {}, nil }
 		m.Restart(t)
 		awaitLog(t, want, m)

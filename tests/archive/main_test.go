@@ -140,6 +140,18 @@ func wipe(t *testing.T, members ...*cluster.Member) {
 	}
 }
 
+// beginEmpty wipes the only member, and lets it begin empty beside the backups in a directory. That happens if their
+// volume is mounted only after the first start.
+func beginEmpty(t *testing.T, c *cluster.Cluster, backups string) {
+	wipe(t, c.Members...)
+	hidden := filepath.Join(t.TempDir(), "hidden")
+	must.OK(t, os.Rename(backups, hidden), os.Mkdir(backups, 0o700))
+	c.Start(t)
+	c.Members[0].Stop()
+	must.OK(t, os.RemoveAll(backups), os.Rename(hidden, backups))
+	c.Start(t)
+}
+
 // bucket is a bucket of SeaweedFS behind a proxy with TLS.
 type bucket struct {
 	url      string // of an archive

@@ -100,18 +100,18 @@ func TestRebuildKeepsWALWithoutDataDirectory(t *testing.T) {
 	wantEverywhere(t, c, "new")
 }
 
-// Wiped members have started as usual, and a client has written to the empty cluster.
+// Wiped members have started without the volume of their archive, and a client has written to the empty cluster.
 func TestRebuildAfterEmptyStart(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
-	c := cluster.New(t, 1, "--backup-url", t.TempDir())
+	dir := t.TempDir()
+	c := cluster.New(t, 1, "--backup-url", dir)
 	m := c.Members[0]
-	for _, value := range []string{"precious", "accident"} {
-		wipe(t, m)
-		c.Start(t)
-		put(t, c.Native(t), "k", value)
-		awaitArchived(t, c)
-	}
+	put(t, c.Native(t), "k", "precious")
+	awaitArchived(t, c)
+	beginEmpty(t, c, dir)
+	put(t, c.Native(t), "k", "accident")
+	awaitArchived(t, c)
 	m.Stop()
 	refused(t, "they belong to different clusters", rebuildOn(m)...)
 	refusal := cluster.Run(t, waitTimeout, rebuildOn(m)...).Stderr

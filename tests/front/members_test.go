@@ -24,7 +24,11 @@ func TestMonitors(t *testing.T) {
 	t.Parallel()
 	notDir := filepath.Join(t.TempDir(), "file")
 	must.OK(t, os.WriteFile(notDir, nil, 0o600))
-	m := cluster.New(t, 1, "--grpc-keepalive-min-time", "1ms", "--backup-dir", notDir+"/backups").Members[0]
+	m := cluster.New(t, 1).Members[0]
+	// A first start would wait for the directory.
+	m.Stop()
+	m.Use(cluster.Program(t), "--grpc-keepalive-min-time", "1ms", "--backup-dir", notDir+"/backups")
+	m.Restart(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	for _, path := range []string{"/health", "/livez", "/readyz", "/version", "/metrics"} {
 		r, err := http.Head(m.ClientURL + path)

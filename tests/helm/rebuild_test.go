@@ -27,7 +27,7 @@ const (
 
 var (
 	orderLine   = regexp.MustCompile("[ `](on=[^\\s`]+)")
-	planCommand = regexp.MustCompile(`container\s+of\s+(store-\d)(?s:.*?)(coordd rebuild .*)`)
+	planCommand = regexp.MustCompile("has backups.*`(coordd rebuild [^`]*)`")
 )
 
 // orderIn returns the order that a plan prints.
@@ -180,25 +180,19 @@ func lostQuorum(s *site) {
 	}
 }
 
-// lostVolumes restores the snapshot that doctor names, after the members have begun empty.
+// lostVolumes leaves only the claims of the backups, and follows the advice in the log of a waiting member.
 func lostVolumes(s *site) {
 	first := s.installWith(frequentSnapshots)
 	for i := range 3 {
 		s.awaitSnapshot(fmt.Sprint("store-", i))
 	}
 	s.lose("store-0", "store-1", "store-2")
-	if s.settled(3).Header == first.Header {
-		s.t.Fatal("the members have not begun empty")
+	s.awaitLog("store-0", 0, "must not begin empty")
+	step := planCommand.FindStringSubmatch(s.log("store-0"))
+	if step == nil {
+		s.t.Fatalf("the log names no plan:\n%s", s.log("store-0"))
 	}
-	var step []string
-	cluster.Eventually(s.t, waitTimeout, func() error {
-		out, err := s.kubectlExec(strings.Fields(doctor)[1:])
-		if step = planCommand.FindStringSubmatch(strings.ReplaceAll(out, "\\\n", "")); step == nil {
-			return errors.Join(errors.New("doctor names no plan"), err)
-		}
-		return nil
-	})
-	s.rebuild(s.orderOf("kubectl exec " + step[1] + " -- " + step[2]))
+	s.rebuild(s.orderOf("kubectl exec store-0 -- " + step[1]))
 	s.replaces(first)
 }
 

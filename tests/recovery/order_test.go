@@ -384,7 +384,7 @@ func TestRejoinNamesNewerSnapshot(t *testing.T) {
 }
 
 // The only machine is replaced by one with the same name and a new address, which has only the old --backup-dir.
-func TestEmptyStartAtNewAddress(t *testing.T) {
+func TestReplacementWaitsBesideSnapshots(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
 	flags := []string{"--backup-dir", t.TempDir(), "--backup-interval=1s", "--backup-keep=1000"}
@@ -399,13 +399,8 @@ func TestEmptyStartAtNewAddress(t *testing.T) {
 	})
 	replacement := cluster.NewMember(t, "m1", flags...)
 	lost.Kill()
-	replacement.Restart(t)
-	cluster.Eventually(t, limit, func() error {
-		if !strings.Contains(replacement.Log(), "with its names at other addresses") {
-			return errors.New("the log does not name the snapshot of the lost machine")
-		}
-		return nil
-	})
+	must.OK(t, replacement.Start())
+	(&pods{t: t}).waits(replacement, "must not begin empty")
 }
 
 // A forgotten order does not take the cluster back after lost disks, whichever witness is left.
@@ -471,23 +466,22 @@ func TestForgottenOrder(t *testing.T) {
 	})
 }
 
-// All data are lost, and the members have begun empty. Later they are lost again, and the first order is still set.
+// All data are lost, so the members wait until they get an order. Later the data are lost again, and the first order is
+// still set.
 func TestOrdersAfterLostDisks(t *testing.T) {
 	t.Parallel()
 	p := newPods(t, "join", "snapshots")
 	m := p.Members[1]
-	file := p.awaitSnapshot(m, p.put("saved"))
-	p.wipe(p.Members...)
-	p.Start(t)
-	older := p.awaitSnapshot(m, p.put("in the empty cluster"))
-	p.awaitSnapshot(m, p.put("also in the empty cluster"))
-	dryRun := cluster.Run(t, limit, slices.Concat([]string{"rebuild", "--dry-run", "-w=json", "--"}, m.Args())...)
-	if !strings.Contains(dryRun.Stdout, filepath.Base(older)) {
-		t.Errorf("the plan does not list %s: %+v", older, dryRun)
+	revision := p.put("saved")
+	for _, each := range p.Members {
+		p.awaitSnapshot(each, revision)
 	}
-	refused(t, []string{"serves", "choose the data", "--use " + backupDir(m)},
-		slices.Concat([]string{"rebuild", "--dry-run", "--"}, m.Args())...)
-	first := p.plan(m, "--use", file)
+	p.wipe(p.Members...)
+	for _, each := range p.Members {
+		must.OK(t, each.Start())
+	}
+	p.waits(m, "must not begin empty")
+	first := p.plan(m)
 	p.give(first, p.Members...)
 	p.serve(p.Members, "first", "saved")
 

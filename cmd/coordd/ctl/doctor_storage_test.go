@@ -100,6 +100,9 @@ func TestDoctorBackups(t *testing.T) {
 	inLab(t, func(l *lab) {
 		blocked := filepath.Join(l.dir, "backups")
 		must.OK(l.t, os.WriteFile(blocked, nil, 0o600))
+		// A first start would wait for the directory.
+		l.found("m1")
+		l.stop("m1")
 		l.flags = func(c *embed.Config) { c.Backup.Dir, c.Backup.Interval = filepath.Join(blocked, "m1"), 10*time.Second }
 		l.found("m1")
 		l.findings("", "backup-fails")

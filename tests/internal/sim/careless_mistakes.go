@@ -27,8 +27,8 @@ var archiveMistakes = []archiveMistake{
 	{"tries a key on the leader", (*careless).tryKey},
 	{"changes the URL", (*careless).changeURL},
 	{"forgets the URL on one machine", (*careless).forgetURL},
-	{"shares it with a new cluster", func(u *careless) { u.startOther(func(cfg *server.Config) { cfg.Archive.Restore = false }) }},
-	{"starts staging behind a firewall", func(u *careless) { u.startOther(nil) }},
+	{"shares it with a new cluster", func(u *careless) { u.startOther(true) }},
+	{"starts staging behind a firewall", func(u *careless) { u.startOther(false) }},
 	{"starts staging beside production", (*careless).startNeighbours},
 	{"builds a new cluster on one of its machines", (*careless).rebuild},
 }
@@ -125,14 +125,25 @@ func (u *careless) twin() *machine {
 	return x
 }
 
-// startOther starts a cluster with the flags of this one, which cannot reach it. If it serves, it gets a write.
-func (u *careless) startOther(change func(*server.Config)) {
+// startOther starts a cluster with the flags of this one, which cannot reach it. If it serves, it gets a write. A new
+// cluster begins empty, which it does only because it gets the archive after its first start.
+func (u *careless) startOther(isNew bool) {
 	c, err := newCluster(u.seed, u.shape, filepath.Join(u.dir, fmt.Sprint("other", len(u.others))))
 	if u.must(err); err != nil {
 		return
 	}
 	u.others = append(u.others, c)
 	d := &drill{cluster: c, rng: u.rng, way: u.way}
+	var change func(*server.Config)
+	if isNew {
+		change = func(cfg *server.Config) { cfg.Archive.Restore = false }
+		for _, m := range c.all() {
+			d.setFlags(m, c.all(), true)
+		}
+		d.boot(c.all()...)
+		d.awaitServing(c.all()...)
+		d.crash(c.all()...)
+	}
 	for _, m := range c.all() {
 		u.twin().setUp(d, m, c.all(), change)
 	}

@@ -269,7 +269,7 @@ func (u *latecomers) stageMeanwhile() {
 func (u *latecomers) stageBeside() {
 	production := u.newest()
 	u.rest(production)
-	if u.startOther(nil); u.rng.IntN(2) == 0 {
+	if u.startOther(false); u.rng.IntN(2) == 0 {
 		production.resting.Store(false)
 	}
 	u.awaitAlarm(production)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
@@ -60,17 +61,29 @@ func (u *rebuilder) serveEmpty(wiped, survivors []*station) {
 	u.reached(wipedMembersServe)
 	u.servesEmpty.Store(true)
 	u.emptyFrom, u.emptyUntil = u.now(), math.MaxInt64
+	// Beside a backup, the members would wait. So they get their settings for backups only with a restart.
+	var first atomic.Bool
+	first.Store(true)
 	for _, s := range wiped {
 		s.beganEmpty = true
 		s.set(func() {
 			others := s.flags
 			s.flags = func(cfg *server.Config) {
 				others(cfg)
-				// Members with --backup-restore would not begin empty.
 				cfg.Archive.Restore = cfg.Archive.Restore && !u.servesEmpty.Load()
+				if first.Load() {
+					cfg.Archive.Archive = nil
+					cfg.Backup.Dir = ""
+				}
 			}
 		})
 	}
+	u.boot(membersAt(wiped)...)
+	if !u.awaitServing(membersAt(wiped)...) {
+		return
+	}
+	first.Store(false)
+	u.shutDown(wiped...)
 	u.boot(membersAt(wiped)...)
 	if !u.awaitServing(membersAt(wiped)...) {
 		return
