@@ -89,8 +89,8 @@ func (l *lab) awaitArchiveCheck() {
 	}
 }
 
-// A wiped member has begun empty beside its archive. The steps keep the writes of both clusters.
-func TestDoctorEmptyStart(t *testing.T) {
+// A wiped member has started without its --backup-url, and gets it later. The steps keep the writes of both clusters.
+func TestDoctorIgnoredTimeline(t *testing.T) {
 	testlong.Skip(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
@@ -100,11 +100,15 @@ func TestDoctorEmptyStart(t *testing.T) {
 		l.settle()
 		l.stop("m1")
 		must.OK(l.t, os.RemoveAll(l.path("m1")))
+		withArchive := l.flags
+		l.flags = func(*embed.Config) {}
 		l.found("m1")
+		l.restartAlone(withArchive)
 		l.want("put b after", 0)
 		l.settle()
 
-		l.want("status", 2, "WITHOUT the data")
+		l.want("status", 2, "archive-shared")
+		l.want("doctor", 1, "WITHOUT the data")
 		shared := l.findings("", "archive-shared", "archive-on-data-disk")[0]
 		l.want("revert b --dry-run --from-snapshot "+l.path("m1"), 1, "a member runs in")
 		l.stop("m1")

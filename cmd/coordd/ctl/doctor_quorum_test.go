@@ -1,8 +1,6 @@
 package ctl
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,7 +8,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
 )
 
@@ -83,91 +80,6 @@ func TestDoctorSeesNewerArchive(t *testing.T) {
 		l.settle()
 		l.wantOneScreen(l.want("doctor", 1, "The archive is newer", "on the machine of m1"))
 		l.want("rebuild --dry-run --data-dir "+l.path("m1")+" --backup-url "+l.path("archive"), 0, "Take the archive")
-	})
-}
-
-func TestDoctorEmptyStartBesideSnapshots(t *testing.T) {
-	testlong.Skip(t)
-	inLab(t, func(l *lab) {
-		snapshots := l.path("snapshots")
-		l.flags = func(c *embed.Config) { c.Backup.Dir, c.Backup.Interval = snapshots, 10*time.Second }
-		// A neighbour shares the directory.
-		for _, name := range []string{"neighbour", "m1"} {
-			l.found(name)
-			l.want("put real "+name+" --endpoints "+name+":2379", 0)
-			l.settle()
-			l.findings("--endpoints "+name+":2379", "backup-on-data-disk")
-			l.stop(name)
-		}
-		// Names and times say nothing.
-		for i, path := range must.Get(filepath.Glob(filepath.Join(snapshots, "*")))(l.t) {
-			must.OK(l.t, os.Chtimes(path, time.Time{}, time.Now().Add(-time.Duration(i)*time.Hour)))
-			must.OK(l.t, os.Rename(path, filepath.Join(snapshots, strings.Repeat("x", i+1))))
-		}
-		must.OK(l.t, os.Rename(l.path("m1"), l.path("real")))
-
-		l.found("m1")
-		l.want("status", 2, "WITHOUT the data of an earlier cluster")
-		l.want("put heartbeat 1", 0)
-		l.settle()
-		l.stop("m1")
-		l.found("m1")
-		back := l.findings("", "empty-start", "backup-on-data-disk")[0].Next[0].Command
-		l.stop("m1")
-
-		// The real disk returns, and is not sent to the snapshots of the empty cluster.
-		must.OK(l.t, os.Rename(l.path("m1"), l.path("empty")))
-		must.OK(l.t, os.Rename(l.path("real"), l.path("m1")))
-		l.found("m1")
-		l.findings("", "backup-on-data-disk")
-		l.stop("m1")
-		must.OK(l.t, os.RemoveAll(l.path("m1")))
-		must.OK(l.t, os.Rename(l.path("empty"), l.path("m1")))
-
-		l.want(back+" --yes --on m1", 0)
-		l.found("m1")
-		l.want("get real", 0, "m1")
-		l.findings("", "backup-on-data-disk")
-
-		// Who begins anew on purpose moves the snapshots away.
-		l.stop("m1")
-		must.OK(l.t, os.RemoveAll(l.path("m1")))
-		l.found("m1")
-		l.findings("", "empty-start", "backup-on-data-disk")
-		must.OK(l.t, os.Rename(snapshots, l.path("away")))
-		l.settle()
-		l.findings("", "backup-on-data-disk")
-	})
-}
-
-func TestDoctorEmptyStartBesideSnapshotsOfReplica(t *testing.T) {
-	testlong.Skip(t)
-	inLab(t, func(l *lab) {
-		l.flags = func(c *embed.Config) {
-			if byJoin(c); c.Replica {
-				c.Backup.Dir, c.Backup.Interval = l.path("snapshots"), 10*time.Second
-			}
-		}
-		// serve runs m1 and an empty replica for one write, and checks the findings.
-		serve := func(findings ...string) {
-			must.OK(l.t, os.RemoveAll(l.path("r1")))
-			l.start("m1")
-			l.settle()
-			l.start("r1")
-			l.settle()
-			l.want("put k v", 0)
-			l.settle()
-			l.findings("", append(findings, "backup-on-data-disk", "founding-flags")...)
-			l.stop("r1", "m1")
-		}
-		serve()
-		must.OK(l.t, os.Rename(l.path("m1"), l.path("real")))
-		serve("empty-start")
-
-		// The real disk returns, and is not sent to the snapshots of the empty cluster.
-		must.OK(l.t, os.RemoveAll(l.path("m1")))
-		must.OK(l.t, os.Rename(l.path("real"), l.path("m1")))
-		serve()
 	})
 }
 

@@ -89,9 +89,6 @@ func noteUrgent(cmd *cobra.Command, s doctor.Summary) {
 	if s.LaterCluster != "" {
 		terminal.Note(cmd, "\n%s\nRun `coordd doctor` before you start another member.", s.LaterCluster)
 	}
-	if s.EmptyStart != "" {
-		terminal.Note(cmd, "\n%s\nRun `coordd doctor` to get those data back.", s.EmptyStart)
-	}
 }
 
 func writeStatus(w *output.Lines, s doctor.Summary) {

@@ -1,9 +1,9 @@
 package advice
 
 // This file has the advice for a member that has met another cluster, or a copy of itself. The first step of a list is
-// the next one, and discards nothing that the operator has not chosen to give up. No step leads from data that clients
-// have written to a cluster that began empty. No step chooses the source of a rebuild with --use: the archive or a
-// snapshot may be newer than the member's files, and only rebuild compares them.
+// the next one, and discards nothing that the operator has not chosen to give up. Of two clusters that were
+// bootstrapped separately and have writes, no step prefers one. No step chooses the source of a rebuild with --use: the
+// archive or a snapshot may be newer than the member's files, and only rebuild compares them.
 
 import (
 	"cmp"
@@ -19,10 +19,8 @@ const (
 	Quarantined Kind = "quarantined"
 	// QuarantinedEmpty is the quarantine of a member that has started empty, and has no writes.
 	QuarantinedEmpty Kind = "quarantined-empty"
-	// QuarantinedForEmpty is a quarantine for a cluster that began empty in the place of the member's.
-	QuarantinedForEmpty Kind = "quarantined-for-empty"
-	// QuarantinedForSeparate is a quarantine for a cluster that was bootstrapped separately. Either one may be the
-	// one that began empty in the place of the other.
+	// QuarantinedForSeparate is a quarantine for a cluster that was bootstrapped separately. Either one may have
+	// the real data.
 	QuarantinedForSeparate Kind = "quarantined-for-separate"
 	// QuarantinedForSuccessor is a quarantine for a cluster that was restored from the member's, and has answered.
 	QuarantinedForSuccessor Kind = "quarantined-for-successor"
@@ -140,7 +138,7 @@ const (
 		"stands aside, add --force."
 )
 
-const beganEmptyPage = "docs/split.md#a-cluster-began-empty"
+const wipedPage = "docs/split.md#wiped-members-have-formed-a-cluster"
 
 // forceRebuild completes the advice to rebuild from a quarantined member, after the other cluster was stopped.
 const forceRebuild = "If it lists choices, take the newest data of this member's cluster. " +
@@ -168,7 +166,6 @@ func splitBrainRows() []row {
 	return []row{
 		conflictRow(Quarantined, Conflict.chooseLine, Conflict.chooseSteps),
 		conflictRow(QuarantinedEmpty, Conflict.emptyLine, Conflict.emptySteps),
-		conflictRow(QuarantinedForEmpty, Conflict.forEmptyLine, Conflict.forEmptySteps),
 		conflictRow(QuarantinedForSeparate, Conflict.separateLine, Conflict.separateSteps),
 		conflictRow(QuarantinedForSuccessor, Conflict.chooseLine, Conflict.successorSteps),
 		conflictRow(QuarantinedForNoted, Conflict.notedLine, Conflict.notedSteps),
@@ -264,34 +261,16 @@ func (c Conflict) emptySteps() []Step {
 		"If the volume of " + c.Name + " was not mounted, mount it, and restart the member. Otherwise")}
 }
 
-// stopEmpty is the advice against a cluster that began empty. It ends in a sentence about lost disks.
-const stopEmpty = "Unless that empty start was intended, stop all members of the other cluster. " +
-	"If their volumes were not mounted, mount them, and start the members. If their disks are lost, "
-
-func (c Conflict) forEmptyLine() string {
-	return ". This member keeps its files, which may be the only copy of the real data, so do not rejoin or wipe it. " +
-		stopEmpty + "stop this member, and run " + c.rebuild() + " (" + beganEmptyPage + "). " + forceRebuild
-}
-
-func (c Conflict) forEmptySteps() []Step {
-	warning := "Do not rejoin or wipe " + c.Name + " (" + beganEmptyPage + "). "
-	if c.Container != nil {
-		return c.rebuildSteps(warning + "If the volumes of the other cluster were not mounted, mount them, and restart " +
-			"its members. If they are lost, and that empty start was not intended, ")
-	}
-	return c.rebuildSteps(warning + stopEmpty)
-}
-
 func (c Conflict) separateLine() string {
 	return ". This member keeps its files. If the machines of the other cluster have lost their disks, these files " +
 		"may be the only copy of the real data. So before you choose a cluster, stop this member, and look at its " +
-		"keys with `" + c.open() + "` (" + beganEmptyPage + ")"
+		"keys with `" + c.open() + "` (" + wipedPage + ")"
 }
 
 func (c Conflict) separateSteps() []Step {
 	compare := Step{
-		"If the machines of one cluster have lost their disks, it began empty, and only the other one has the real " +
-			"data (" + beganEmptyPage + "). So before you choose, " + c.stop() + ", and look at its keys:",
+		"If the machines of one cluster have lost their disks, only the other one has the real " +
+			"data (" + wipedPage + "). So before you choose, " + c.stop() + ", and look at its keys:",
 		c.open(),
 	}
 	keep := c.rebuildSteps("If " + c.Name + " has the real data, stop all members of the other cluster. Then ")
@@ -394,17 +373,17 @@ func (Conflict) laterSteps() []Step {
 
 func (Conflict) displacedLine() string {
 	return ". That member may have the only copy of the real data, so do not rejoin, remove or wipe it. " +
-		"Follow the advice in its log (" + beganEmptyPage + ")"
+		"Follow the advice in its log (" + wipedPage + ")"
 }
 
 func (Conflict) strandedLine() string {
 	return ". If the machines of this cluster have lost their disks, that member may have the only copy of the real " +
-		"data, so do not rejoin or wipe it. Run coordd doctor (" + beganEmptyPage + ")"
+		"data, so do not rejoin or wipe it. Run coordd doctor (" + wipedPage + ")"
 }
 
 func (c Conflict) displacedSteps() []Step {
 	text := "Do not rejoin, remove or wipe that member: if the machines of this cluster have lost their disks, it " +
-		"may have the only copy of the real data (" + beganEmptyPage + "). "
+		"may have the only copy of the real data (" + wipedPage + "). "
 	if c.Examine == "" {
 		return []Step{{Text: text + "Follow the advice in its log."}}
 	}
@@ -434,8 +413,6 @@ func (c Conflict) otherClusterLine() string {
 func (c Conflict) overrule() string { return "`" + c.Overrule + "`" }
 
 func (c Conflict) rejoin() string { return withSettings(c.Rejoin) }
-
-func (c Conflict) rebuild() string { return withSettings(c.Rebuild) }
 
 func withSettings(command string) string { return "`" + command + "` with the member's settings" }
 

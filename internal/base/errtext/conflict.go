@@ -28,7 +28,6 @@ var oldConflicts = []struct {
 	{advice.Quarantined, GivenUp, advice.QuarantinedForGivenUp},
 	{advice.Quarantined, RunningSuccessor, advice.QuarantinedForSuccessor},
 	{advice.Quarantined, Predecessor, advice.QuarantinedForPredecessor},
-	// An old text does not show whether the other cluster began empty, so each of these may have.
 	{advice.Quarantined, "separately with the same ids", advice.QuarantinedForSeparate},
 	{advice.Quarantined, "a different cluster", advice.QuarantinedForSeparate},
 	{advice.Split, Namesake, advice.SplitByNamesake},

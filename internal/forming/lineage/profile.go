@@ -3,7 +3,6 @@ package lineage
 // This file describes clusters to people, who know their data by keys and times. Nothing here decides.
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -20,8 +19,6 @@ type Profile struct {
 	Founded, Written time.Time
 	// Rebuilt is the time of the rebuild that has made the cluster.
 	Rebuilt time.Time
-	// Inherited is the time of the oldest known write in the data with which that rebuild has begun.
-	Inherited time.Time
 	// IsCopy is set for a copy.
 	IsCopy bool
 }
@@ -34,17 +31,8 @@ func ProfileOf(info *peerpb.InfoResponse) Profile {
 // After returns p with a predecessor, which may be nil.
 func (p Profile) After(predecessor *peerpb.Predecessor) Profile {
 	p.Rebuilt = timeOf(predecessor.GetRebuild().GetUnixMs())
-	p.Inherited = timeOf(predecessor.GetRebuild().GetFirstWriteMs())
 	p.IsCopy = predecessor.GetCopyOf() != nil
 	return p
-}
-
-// BeganEmptyAfter reports whether the cluster of p has begun without data, and seems younger than another one. Every
-// cluster that was never restored has begun so, which is worth saying only of the younger one. Clocks may be wrong, so
-// this must not choose between them.
-func (p Profile) BeganEmptyAfter(other Profile) bool {
-	older := cmp.Or(other.Inherited, other.Rebuilt, timeOf(other.Contents.GetFirstWriteMs()))
-	return p.Contents.GetBeganEmpty() && !older.IsZero() && timeOf(p.Contents.GetFirstWriteMs()).After(older)
 }
 
 // String returns a text such as "50 keys, first written 2026-12-01 09:00:00 +01:00, last 2026-12-26 14:05:00 +01:00".

@@ -24,15 +24,4 @@ func TestProfile(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	wiped := Profile{Contents: &peerpb.Contents{Keys: 1, FirstWriteMs: 3e12, BeganEmpty: true}}
-	if !wiped.BeganEmptyAfter(whole) || !wiped.BeganEmptyAfter(compacted) {
-		t.Error("the wiped cluster is not named")
-	}
-	rebuilt := Profile{Contents: &peerpb.Contents{Keys: 50}, Rebuilt: time.UnixMilli(4e12), Inherited: early}
-	if !wiped.BeganEmptyAfter(rebuilt) {
-		t.Error("the wiped cluster is not named beside the real data after their rebuild")
-	}
-	if whole.BeganEmptyAfter(rebuilt) || whole.BeganEmptyAfter(Profile{}) || whole.BeganEmptyAfter(wiped) || compacted.BeganEmptyAfter(Profile{}) {
-		t.Error("an old cluster is named")
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/member"
 )
 
@@ -26,17 +25,16 @@ const (
 type facts struct {
 	self *peerInfo
 	// name and dir identify this member in messages.
-	name, dir    string
-	fresh        bool // the member had no log at its start, and has not taken part since
-	ownID        bool // its id was made together with its directory, so it cannot have taken part with other files
-	floor        uint64
-	conflict     *answer     // the conflicting cluster for which it was quarantined before
-	conflictKind advice.Kind // the kind of that quarantine
-	copyOf       string      // where it has met its original before
-	presumed     bool        // see facts.original
-	duplicates   []duplicate
-	overruled    []sideID
-	answers      []answer
+	name, dir  string
+	fresh      bool // the member had no log at its start, and has not taken part since
+	ownID      bool // its id was made together with its directory, so it cannot have taken part with other files
+	floor      uint64
+	conflict   *answer // the conflicting cluster for which it was quarantined before
+	copyOf     string  // where it has met its original before
+	presumed   bool    // see facts.original
+	duplicates []duplicate
+	overruled  []sideID
+	answers    []answer
 
 	archive    string // the location of the archive, for messages
 	successors []Successor

@@ -316,20 +316,19 @@ func (det *Detector) hasUnaskedCaller(answers []answer) bool {
 
 func (det *Detector) facts(answers []answer) facts {
 	f := facts{
-		self:         det.Info(),
-		name:         det.o.Name,
-		dir:          det.o.DataDir,
-		archive:      det.o.Archive,
-		fresh:        det.o.Fresh && !det.admitted,
-		ownID:        det.o.OwnID,
-		floor:        det.floor,
-		conflict:     det.rec.Conflict,
-		conflictKind: det.rec.Kind,
-		copyOf:       det.rec.Original,
-		presumed:     det.rec.Presumed,
-		duplicates:   det.rec.Duplicates,
-		overruled:    det.rec.Overruled,
-		answers:      answers,
+		self:       det.Info(),
+		name:       det.o.Name,
+		dir:        det.o.DataDir,
+		archive:    det.o.Archive,
+		fresh:      det.o.Fresh && !det.admitted,
+		ownID:      det.o.OwnID,
+		floor:      det.floor,
+		conflict:   det.rec.Conflict,
+		copyOf:     det.rec.Original,
+		presumed:   det.rec.Presumed,
+		duplicates: det.rec.Duplicates,
+		overruled:  det.rec.Overruled,
+		answers:    answers,
 	}
 	if noted := det.noted.Load(); noted != nil {
 		return f.withSuccessors(*noted)

@@ -2,6 +2,7 @@ package splitbrain
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/internal/forming/lineage"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -92,17 +94,13 @@ func dated(c *peerInfo, firstWriteMs int64) {
 
 // Two of three machines were wiped, and serve. The third one boots with the real data, whose first write was at 1000.
 func TestRealDataMeetAnEmptyCluster(t *testing.T) {
-	for name, x := range map[string]struct {
-		writes, firstWriteMs int64
-		want                 advice.Kind
-		saysEmpty            bool
-	}{
-		"no write":                 {0, 0, advice.QuarantinedForEmpty, true},
-		"one write":                {1, 2000, advice.QuarantinedForEmpty, true},
-		"one write to an old one":  {1, 0, advice.QuarantinedForEmpty, true},
-		"more writes than we have": {500, 2000, advice.QuarantinedForSeparate, true},
-		"more writes, no times":    {500, 0, advice.QuarantinedForSeparate, false},
-		"its clock is behind":      {1, 500, advice.QuarantinedForSeparate, false},
+	for name, x := range map[string]struct{ writes, firstWriteMs int64 }{
+		"no write":                 {0, 0},
+		"one write":                {1, 2000},
+		"one write to an old one":  {1, 0},
+		"more writes than we have": {500, 2000},
+		"more writes, no times":    {500, 0},
+		"its clock is behind":      {1, 500},
 	} {
 		f := factsOf(1, "good", "starting", written(2, x.writes), written(3, x.writes))
 		dated(f.self, 1000)
@@ -112,8 +110,9 @@ func TestRealDataMeetAnEmptyCluster(t *testing.T) {
 			}
 		}
 		d := decide(f)
-		if d.verdict != Quarantine || d.reason.kind != x.want || strings.Contains(d.reason.text, "coordd rejoin") ||
-			strings.Contains(d.reason.reason, "that cluster began empty") != x.saysEmpty {
+		bothSides := fmt.Sprintf("(here: %v; there: %v)", lineage.ProfileOf(f.self), lineage.ProfileOf(f.answers[0].Info))
+		if d.verdict != Quarantine || d.reason.kind != advice.QuarantinedForSeparate ||
+			strings.Contains(d.reason.text, "coordd rejoin") || !strings.HasSuffix(d.reason.reason, bothSides) {
 			t.Errorf("%s: got %+v", name, d)
 		}
 
@@ -126,7 +125,7 @@ func TestRealDataMeetAnEmptyCluster(t *testing.T) {
 	}
 }
 
-// The reverse: the member of the cluster that began empty must not be told to stop the real one.
+// The reverse: a wiped member must not be told to stop the real one.
 func TestEmptyMemberMeetsRealData(t *testing.T) {
 	for writes, want := range map[int64]advice.Kind{
 		0:   advice.QuarantinedEmpty,
@@ -137,31 +136,9 @@ func TestEmptyMemberMeetsRealData(t *testing.T) {
 		dated(self, 2000)
 		dated(other.Info, 1000)
 		p := facts{self: self}.quarantinedFor(other, sideID{})
-		if p.kind != want || strings.Contains(p.text, "overrule") || !strings.Contains(p.reason, "this member began empty") {
+		if p.kind != want || strings.Contains(p.text, "overrule") || !strings.Contains(p.reason, "here: 1 key") {
 			t.Errorf("%d writes: got %+v", writes, p)
 		}
-	}
-}
-
-// A cluster with a missing initial member stays at format level 1, and so has no times. Its members show what it is.
-func TestEmptyClusterLacksTheSurvivor(t *testing.T) {
-	wiped, survivor := written(2, 500), answerOf(1, "good", "led", true)
-	wiped.Info.Members[0].Name = ""
-	if p := (facts{self: survivor.Info}).quarantinedFor(wiped, sideID{}); p.kind != advice.QuarantinedForEmpty {
-		t.Errorf("at the survivor: got %+v", p)
-	}
-	// The real cluster has fewer writes, which must not make it the one that began empty.
-	if p := (facts{self: wiped.Info}).quarantinedFor(survivor, sideID{}); p.kind != advice.QuarantinedForSeparate {
-		t.Errorf("at a wiped member: got %+v", p)
-	}
-}
-
-func TestLaterWritesDoNotChangeTheKind(t *testing.T) {
-	first := decide(factsOf(1, "good", "starting", written(2, 1), written(3, 1)))
-	f := factsOf(1, "good", "quarantined", written(2, 500), written(3, 500))
-	f.conflict, f.conflictKind = first.conflict, first.reason.kind
-	if d := decide(f); d.reason.kind != advice.QuarantinedForEmpty {
-		t.Errorf("got %+v", d)
 	}
 }
 
@@ -209,55 +186,6 @@ func TestReadReplicaOfWipedVoters(t *testing.T) {
 		warns := d.notice.kind == advice.ContestedByStranded && d.notice.peerURL == urlOf(4)
 		if d.verdict != Serve || d.alarm().exists() || d.contested != x.warns || warns != x.warns {
 			t.Errorf("%s: got %+v", name, d)
-		}
-	}
-}
-
-// The snapshot of a rebuilt cluster has no predecessor. Its ancestor has the lower revision, but did not replace it.
-func TestAncestorHasNotBegunEmpty(t *testing.T) {
-	for writtenMs, want := range map[int64]bool{1000: false, 3000: true} {
-		small, rebuilt := written(1, 1).Info, written(2, 500).Info
-		dated(small, writtenMs)
-		rebuilt.Contents = &peerpb.Contents{Keys: 3, FirstWriteMs: 2000, LastWriteMs: 2500}
-		if got := BeganEmpty(small, rebuilt); got != want {
-			t.Errorf("with the last write at %d: got %t", writtenMs, got)
-		}
-	}
-}
-
-// If wiped members boot in 1970, their empty cluster seems older than the real one.
-func TestReasonDoubtsTheTimesAlone(t *testing.T) {
-	for beganMs, doubts := range map[int64]bool{1000: true, 3000: false} {
-		wiped, survivor := written(2, 1), written(1, 500)
-		dated(wiped.Info, beganMs)
-		dated(survivor.Info, 2000)
-		for _, p := range []problem{
-			facts{self: survivor.Info}.quarantinedFor(wiped, sideID{}),
-			facts{self: wiped.Info}.quarantinedFor(survivor, sideID{}),
-		} {
-			if strings.Contains(p.reason, "unless a clock was wrong") != doubts {
-				t.Errorf("with the first write at %d: got %s", beganMs, p.reason)
-			}
-		}
-	}
-}
-
-// The real cluster may have run without one of its initial members, and then looks like wiped members that lack one.
-// Its size proves nothing, because clients may have written more keys to the empty cluster.
-func TestReasonDoubtsAnAbsentVoter(t *testing.T) {
-	for _, keys := range []int64{1, 50} {
-		lacking, complete := written(2, 50), written(1, 1)
-		lacking.Info.Members = listOf(1, 2, 3)
-		lacking.Info.Members[0].Name = ""
-		lacking.Info.Contents = &peerpb.Contents{Keys: keys}
-		dated(complete.Info, 2000)
-		for _, p := range []problem{
-			facts{self: complete.Info}.quarantinedFor(lacking, sideID{}),
-			facts{self: lacking.Info}.quarantinedFor(complete, sideID{}),
-		} {
-			if !strings.Contains(p.reason, "began empty") || !strings.Contains(p.reason, "never started") {
-				t.Errorf("with %d keys: got %s", keys, p.reason)
-			}
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (f facts) describeIDs(a answer, id sideID) string {
 		describe(f.self), a.URL, describe(a.Info), words)
 }
 
-// describeBoth describes our side and a conflicting cluster. If either may have begun empty in the place of the other,
+// describeBoth describes our side and a conflicting cluster. If they were bootstrapped separately,
 // ids do not tell people which one has their data, so it adds keys and times.
 func (f facts) describeBoth(a answer, id sideID) string {
 	text := f.describeIDs(a, id)
@@ -121,29 +121,7 @@ func (f facts) describeBoth(a answer, id sideID) string {
 		return text
 	}
 	ours, theirs := lineage.ProfileOf(f.self).String(), lineage.ProfileOf(a.Info).String()
-	theyBegan, weBegan := f.otherBeganEmpty(a), BeganEmpty(f.self, a.Info)
-	var doubt string
-	switch {
-	case !theyBegan && !weBegan:
-		doubt = "unless a clock was wrong, "
-	case theyBegan && mayBeReal(a.Info, f.self), weBegan && mayBeReal(f.self, a.Info):
-		doubt = "unless the real cluster had a voter that never started (compare the keys), "
-	}
-	switch {
-	case theyBegan || seemsYounger(a.Info, f.self):
-		return fmt.Sprintf("%s; %sthat cluster began empty (%s), and has none of the data of this member (%s)",
-			text, doubt, theirs, ours)
-	case weBegan || seemsYounger(f.self, a.Info):
-		return fmt.Sprintf("%s; %sthe cluster of this member began empty (%s), and has none of the data of that one (%s)",
-			text, doubt, ours, theirs)
-	}
 	return fmt.Sprintf("%s; neither has the data of the other (here: %s; there: %s)", text, ours, theirs)
-}
-
-// mayBeReal reports whether a cluster that seems to have begun empty has writes, and lacks a voter. The real
-// cluster looks the same if it has always run without one of its initial members.
-func mayBeReal(young, old *peerInfo) bool {
-	return beganWithout(young, old) && !young.Unused
 }
 
 // describeSuccessor describes our side and a successor in the archive.

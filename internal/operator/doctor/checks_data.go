@@ -118,15 +118,6 @@ var diskChecks = []Check{
 // backupChecks are about backups and the archive.
 var backupChecks = []Check{
 	{
-		Name:       "empty-start",
-		Severities: of(Urgent),
-		Degrades:   Urgent,
-		Section:    "backup.md#scheduled-backups",
-		Meaning: "The members have bootstrapped an empty cluster while `--backup-dir` had snapshots of another cluster " +
-			"with one of their names and peer URLs. The finding ends with a rebuild, or when you move those snapshots away. " +
-			"It also appears while a member of an earlier cluster, such as a read replica, still contacts these voters as its own.",
-	},
-	{
 		Name:       "backup-fails",
 		Severities: of(Urgent),
 		Degrades:   Urgent,

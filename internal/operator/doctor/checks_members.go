@@ -35,6 +35,7 @@ var clusterChecks = []Check{
 		Name:       "place-contested",
 		Cautions:   true,
 		Severities: of(Urgent),
+		Degrades:   Urgent,
 		Section:    "split.md#split-brain",
 		Alerts:     "StandsAside Split",
 		Meaning:    "Another cluster claims the place of this one, and they do not both serve.",

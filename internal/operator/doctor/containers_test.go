@@ -92,7 +92,7 @@ func TestOrderAfterLostQuorum(t *testing.T) {
 func TestStepsWorkInContainers(t *testing.T) {
 	examples := AllAnswers(t)
 	for _, kind := range []advice.Kind{
-		advice.Quarantined, advice.QuarantinedEmpty, advice.QuarantinedForEmpty, advice.QuarantinedForSeparate,
+		advice.Quarantined, advice.QuarantinedEmpty, advice.QuarantinedForSeparate,
 		advice.QuarantinedForSuccessor, advice.QuarantinedForNoted, advice.QuarantinedForPredecessor,
 		advice.QuarantinedForGivenUp, advice.Split, advice.SplitByNoted, advice.SplitByNamesake,
 	} {
@@ -148,7 +148,6 @@ func TestOrdersOfQuarantinedMember(t *testing.T) {
 	}{
 		{advice.QuarantinedForSuccessor, 0xcd, "restart m2 with the order `on=-/seen=0/cluster=00000000000000ab`"},
 		{advice.QuarantinedForSuccessor, ownOrigin, "give m2 an empty volume"},
-		{advice.QuarantinedForEmpty, 0xcd, "`on=-/seen=50/cluster=00000000000000ab+00000000000000cd`"},
 		// A look at the keys must not stop the other cluster.
 		{advice.QuarantinedForSeparate, 0xcd, "`on=-/seen=9007199254740991/cluster=00000000000000ab`"},
 		{advice.QuarantinedForGivenUp, 0xcd, "its members with the order `on=-/seen=0/cluster=00000000000000cd`"},
@@ -217,20 +216,6 @@ func TestOrderLeft(t *testing.T) {
 		unfinished.Members[0].Report.Rebuild.Origin = origin
 		if f := findingOf("rebuild-unfinished", Answer{Description: unfinished}); !strings.Contains(f.Next[0].Text, want) {
 			t.Errorf("after a rebuild from %x: got %v, want %s", origin, f.Next[0], want)
-		}
-	}
-}
-
-func TestAutomaticRestoreNamesTheSnapshots(t *testing.T) {
-	for _, interval := range []int64{0, 1000} {
-		d := healthy(3)
-		d.Members[1].Report.AutomaticRestore = &coorddpb.AutomaticRestore{UnixMs: now, Position: "P"}
-		for _, m := range d.Members {
-			m.Report.Backups = &coorddpb.Backups{IntervalMs: interval}
-		}
-		step := findingOf("cluster-restored", Answer{Description: d}).Next[0]
-		if strings.Contains(step.Command, "--from-snapshot") != (interval > 0) {
-			t.Errorf("with snapshots every %d ms: got %+v", interval, step)
 		}
 	}
 }

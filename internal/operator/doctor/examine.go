@@ -109,7 +109,7 @@ var checks = []func(*exam){
 	(*exam).progress, (*exam).rebuilds, (*exam).leftOrders, (*exam).restores, (*exam).leftBehind,
 	(*exam).voterCount, (*exam).sharedNames, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).autoRejoins, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
-	(*exam).integrity, (*exam).emptyStarts, (*exam).backupSettings, (*exam).backups, (*exam).archive,
+	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).forcedStarts,
 	(*exam).releases, (*exam).heldLevel, (*exam).sharedSettings, (*exam).clocks,
 	(*exam).certificates, (*exam).callerCertificates,
@@ -268,12 +268,8 @@ func (e *exam) differentClusters(sides [][]Answer) {
 			endpoints = append(endpoints, a.Endpoint)
 		}
 		c := newCluster(merge(side).Description)
-		var empty string
-		if c.emptyStart() != "" {
-			empty = ", which has begun empty in the place of an earlier cluster"
-		}
-		seen = append(seen, fmt.Sprintf("%s: cluster %s with %s, at revision %d%s",
-			strings.Join(endpoints, ", "), c.identity(), names(c.members), c.GetHeader().GetRevision(), empty))
+		seen = append(seen, fmt.Sprintf("%s: cluster %s with %s, at revision %d",
+			strings.Join(endpoints, ", "), c.identity(), names(c.members), c.GetHeader().GetRevision()))
 		next = append(next, Step{"Examine the cluster of " + endpoints[0] + " alone:", e.at(endpoints, "doctor")})
 	}
 	e.add("different-clusters", Broken, "The endpoints belong to different clusters. "+strings.Join(seen, "; ")+".",

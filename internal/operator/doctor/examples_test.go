@@ -19,7 +19,7 @@ var keep = func(*coorddpb.DescribeResponse) {}
 var lenders = []func(*testing.T){
 	TestFindings, TestCatchUp, TestArchive, TestFaults, TestSiteFindings, TestSecretFindings, TestMemberCopied, TestWrongCertificate,
 	TestHeldLevelAndPlainLinks, TestAdviceFits, TestRefusedCredentials, TestCrashingVoter, TestFoundingFlags, TestSharedName, TestUnfinishedRebuild,
-	TestEmptyStart, TestOrderLeft, TestAutomaticRestore,
+	TestOrderLeft, TestAutomaticRestore,
 }
 
 // ownExamples change a healthy cluster of three, for the checks that no test in lenders produces.

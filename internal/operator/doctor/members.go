@@ -144,9 +144,6 @@ func (e *exam) startSteps(m *member) []Step {
 		v.Command = e.at(urls, "doctor")
 	}
 	ask := firstStep(advice.OtherCluster, v)
-	if e.emptyStart() != "" { // that member may have the real data
-		return []Step{ask}
-	}
 	return []Step{ask, e.rejoinStep("To keep this cluster (docs/split.md#keep-the-other-cluster),", m)}
 }
 

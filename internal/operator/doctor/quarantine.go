@@ -104,18 +104,18 @@ func (e *exam) quarantinedNearby(witness *member) {
 	seen := fmt.Sprintf("The member at %s stands aside, with data that this cluster lacks. %s reports: %s",
 		witness.Report.GetContestedConflict().GetOtherPeerUrl(), witness.name, sentence(c.reason))
 	e.add("stands-aside", Broken, seen,
-		"If this cluster began empty because its machines have lost their disks, its clients miss all earlier data.",
+		"If the machines of this cluster have lost their disks, its clients miss all earlier data.",
 		e.conflictSteps(c.kind, witness)...)
 }
 
 // strandedNearby reports a process that has contacted a witness, and in the place of whose voters this cluster runs.
 func (e *exam) strandedNearby(witness *member) {
 	c := witness.contest()
-	seen := fmt.Sprintf("This cluster may have begun empty in the place of another. The member at %s has data that "+
-		"it lacks, and lists its voters by name and address. %s reports: %s",
+	seen := fmt.Sprintf("The member at %s has data that this cluster "+
+		"lacks, and lists its voters by name and address. %s reports: %s",
 		witness.Report.GetContestedConflict().GetOtherPeerUrl(), witness.name, sentence(c.reason))
-	e.add("empty-start", Urgent, seen,
-		"Wiped members start empty, and clients then miss all earlier keys. "+
+	e.add("place-contested", Urgent, seen,
+		"If the machines of this cluster have lost their disks, its clients miss all earlier data. "+
 			"If you meant to begin anew, stop that member, which ends this finding.",
 		e.conflictSteps(c.kind, witness)...)
 }

@@ -12,7 +12,6 @@ import (
 // The kind chooses the next step, whatever the text says. Only without a known kind does the text count.
 func TestKindChoosesTheNextStep(t *testing.T) {
 	for kind, want := range map[advice.Kind]string{
-		advice.QuarantinedForEmpty:    "coordd rebuild --data-dir /data",
 		advice.QuarantinedForSeparate: "coordd backup open /data",
 		advice.QuarantinedForGivenUp:  "coordd overrule --dry-run --data-dir /data",
 		advice.QuarantinedEmpty:       "coordd rejoin --data-dir /data",
@@ -30,7 +29,7 @@ func TestKindChoosesTheNextStep(t *testing.T) {
 	}
 }
 
-// Doctor reaches only the cluster that began empty. It must not send the member with the real data there.
+// Doctor reaches only the cluster of the wiped members. It must not send the member with the real data there.
 func TestRealDataAtTheAddressOfAMember(t *testing.T) {
 	d := healthy(3)
 	d.Members[2].Report, d.Members[2].Member.PeerURLs = nil, []string{"http://m3:2380"}
@@ -54,7 +53,6 @@ func TestRealDataAtTheAddressOfAMember(t *testing.T) {
 func TestRebuildOfAQuarantinedMemberSeesAllSources(t *testing.T) {
 	for _, kind := range []advice.Kind{
 		advice.Quarantined,
-		advice.QuarantinedForEmpty,
 		advice.QuarantinedForSeparate,
 		advice.QuarantinedForSuccessor,
 		advice.QuarantinedForNoted,
@@ -90,7 +88,7 @@ func TestRealDataOnAReadReplica(t *testing.T) {
 		}
 	}
 	found := Examine([]Answer{{Description: d}}, nil)
-	if len(found) != 1 || found[0].Check != "empty-start" || Summarize(d).Condition != Degraded ||
+	if len(found) != 1 || found[0].Check != "place-contested" || Summarize(d).Condition != Degraded ||
 		found[0].Next[0].Command != "coordd doctor --endpoints http://r1:2379" {
 		t.Errorf("got %+v, and the condition %v", found, Summarize(d).Condition)
 	}
@@ -106,7 +104,7 @@ func TestRealDataOnAReadReplica(t *testing.T) {
 	}
 }
 
-// The cluster that began empty has the same ids, and so gets the report of the quarantined member, too.
+// The cluster of the wiped members has the same ids, and so gets the report of the quarantined member, too.
 func TestQuarantinedMemberIsReportedOnce(t *testing.T) {
 	empty, survivor := seenBy(1, 3), seenBy(3, 3)
 	empty.Origin, survivor.Origin = 1, 2

@@ -4,7 +4,6 @@ package doctor
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/coordd/coordd/internal/base/keytext"
@@ -74,12 +73,6 @@ func (e *exam) restores() {
 	}
 	step := Step{Text: "Find out why all members have lost their data. If a volume was only not mounted, keep it: " +
 		"it may have the later writes (docs/split.md#old-disks-return). Repeat any later revocations."}
-	savesSnapshots := func(m *member) bool { return m.Report.GetBackups().GetIntervalMs() > 0 }
-	if slices.ContainsFunc(e.representatives(), savesSnapshots) {
-		step.Text += " The restore has not looked at --backup-dir, whose snapshots may be newer than the archive was. " +
-			"On each machine, list the keys that only the last snapshot from before the restore has:"
-		step.Command = e.command("revert", "", "--prefix", "--only-missing", "--dry-run", "--from-snapshot", "SNAPSHOT")
-	}
 	e.add("cluster-restored", Advice, r.Seen(),
 		"This cluster lacks any later writes of the earlier one, and credentials that they revoked are valid again. "+
 			"This finding ends "+Span(restoreReported)+" after the restore.", step)

@@ -57,8 +57,6 @@ type Summary struct {
 	Restore *AutomaticRestore `json:"automatic_restore,omitempty"`
 	// LaterCluster describes a cluster in the archive that may have replaced this one.
 	LaterCluster string `json:"later_cluster,omitempty"`
-	// EmptyStart describes an earlier cluster in the archive or the snapshots, without whose data this one has begun.
-	EmptyStart string `json:"empty_start,omitempty"`
 	// Newest is set while the cluster is unavailable.
 	Newest *Newest `json:"newest_data,omitempty"`
 }
@@ -155,7 +153,6 @@ func (c *cluster) figures() Summary {
 		Rebuild:      c.unfinishedRebuild(),
 		Restore:      c.automaticRestore(),
 		LaterCluster: keytext.Printable(c.laterCluster()),
-		EmptyStart:   keytext.Printable(c.emptyStart()),
 	}
 	for _, m := range c.moves() {
 		s.Moves = append(s.Moves, m.Move)

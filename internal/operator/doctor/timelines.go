@@ -23,16 +23,6 @@ func (m *member) timelines(kinship coorddpb.ArchiveTimeline_Kinship) []*coorddpb
 	return slices.DeleteFunc(all, func(t *coorddpb.ArchiveTimeline) bool { return t.GetKinship() != kinship })
 }
 
-// ignoredTimeline describes the data in the archive without which this cluster has begun, or returns "".
-func (c *cluster) ignoredTimeline() string {
-	for _, m := range c.doubters() {
-		if len(m.timelines(coorddpb.ArchiveTimeline_IGNORED)) > 0 && c.laterCluster() == "" {
-			return m.divergence()
-		}
-	}
-	return ""
-}
-
 func describeTimeline(t *coorddpb.ArchiveTimeline) string {
 	changed := time.UnixMilli(t.GetChangedUnixMs()).Local().Format(spelling.TimeLayout)
 	return fmt.Sprintf("restore point %s, last change at %s", t.GetPosition(), changed)
@@ -45,8 +35,8 @@ func (m *member) divergence() string {
 			"in its place (%s).", describeTimeline(later[len(later)-1]))
 	}
 	if ignored := m.timelines(coorddpb.ArchiveTimeline_IGNORED); len(ignored) > 0 {
-		return fmt.Sprintf("This cluster has started WITHOUT the data of an earlier cluster in its archive (%s). "+
-			"Wiped members start empty, unless you rebuild the cluster.", describeTimeline(ignored[0]))
+		return fmt.Sprintf("This cluster has started WITHOUT the data of an earlier cluster in its archive (%s).",
+			describeTimeline(ignored[0]))
 	}
 	if old := m.timelines(coorddpb.ArchiveTimeline_REPLACED); len(old) > 0 {
 		return fmt.Sprintf("This cluster was rebuilt or restored in the place of an old one, which has served "+
@@ -61,7 +51,7 @@ func (e *exam) timelineSteps(m *member) []Step {
 		return e.oldSideSteps(m, later[len(later)-1])
 	}
 	if ignored := m.timelines(coorddpb.ArchiveTimeline_IGNORED); len(ignored) > 0 {
-		return e.emptyStartSteps(m, ignored)
+		return e.ignoredSteps(m, ignored)
 	}
 	if old := m.timelines(coorddpb.ArchiveTimeline_REPLACED); len(old) > 0 && len(m.archive().Verdict.Others) == 1 {
 		return e.newSideSteps(m, old[0])
@@ -113,8 +103,8 @@ func (e *exam) newSideSteps(m *member, old *coorddpb.ArchiveTimeline) []Step {
 	}
 }
 
-// emptyStartSteps returns the steps for a cluster that has begun without the data in its archive.
-func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) []Step {
+// ignoredSteps returns the steps for a cluster that has begun without the data in its archive.
+func (e *exam) ignoredSteps(m *member, ignored []*coorddpb.ArchiveTimeline) []Step {
 	next := []Step{m.archiveStep("Check that the earlier cluster has stopped writing, and which timeline has your data. "+
 		"If it still serves elsewhere, do not rebuild: stop this one, or give it another --backup-url", "backup", "list")}
 	for i, t := range ignored { // in the order in which they have begun
@@ -126,7 +116,7 @@ func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) [
 			purpose = "Another cluster began later (" + describeTimeline(t) + "). It may be staging, or another " +
 				"empty start. Only if you have seen that it has your data"
 		}
-		next = append(next, e.returnStep(m, purpose, "--position", t.Position))
+		next = append(next, e.returnStep(m, purpose, t.Position))
 	}
 	if len(ignored) == 1 { // there is nothing to choose
 		slices.Reverse(next)
@@ -134,6 +124,32 @@ func (e *exam) emptyStartSteps(m *member, ignored []*coorddpb.ArchiveTimeline) [
 	next = append(next, e.afterReturn(m)...)
 	return append(next, e.chooseOwnLine(m, "Only if you want NONE of the earlier data, skip those steps, "+
 		"and record that restores take this new cluster"))
+}
+
+// returnStep returns the step that replaces this cluster with an earlier timeline. The purpose has no final stop.
+func (e *exam) returnStep(m *member, purpose, position string) Step {
+	flags := []string{"--position", position}
+	if e.inContainer(m) {
+		return e.planStep(m, purpose, flags...)
+	}
+	return Step{
+		fmt.Sprintf("%s, stop all members, run this on the machine of %s, and start %[2]s. "+
+			"It shows its plan, asks, and keeps the present files. %s:", purpose, m.name, AddSettings),
+		e.onMachine(m, "rebuild", append(m.identityFlags(), flags...)...),
+	}
+}
+
+// afterReturn returns the steps that follow returnStep.
+func (e *exam) afterReturn(m *member) []Step {
+	copyBack := Step{
+		"If clients have written to this cluster, copy their new keys from the directory that rebuild has kept. " +
+			"See the preview:",
+		e.command("revert", "", "--prefix", "--only-missing", "--dry-run", "--from-snapshot", "KEPT_DIR"),
+	}
+	if e.inContainer(m) {
+		return []Step{copyBack}
+	}
+	return []Step{rejoinOthers, copyBack}
 }
 
 // chooseLine returns the steps for timelines of which only the operator knows the right one.

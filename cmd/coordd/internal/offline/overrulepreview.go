@@ -24,11 +24,6 @@ const emptyWins = "This member has started empty, so its cluster would serve non
 // movedVotes is the consequence of an order for a moved member.
 const movedVotes = "If this member is a clone or an old copy, its vote can discard writes that its original has acknowledged."
 
-// mayBeReplaced reports whether the other cluster may have been restored from that of the member.
-func (p overrulePreview) mayBeReplaced() bool {
-	return p.kind != advice.QuarantinedForPredecessor && p.kind != advice.QuarantinedForEmpty
-}
-
 // effects returns a paragraph for each consequence of the order.
 func (p overrulePreview) effects() (all []string) {
 	if p.kind == advice.VoterMoved {
@@ -46,7 +41,7 @@ func (p overrulePreview) effects() (all []string) {
 			"This command does not check that the other cluster is stopped. Save a snapshot of it, and stop all its "+
 			"members first, or both clusters accept writes.")
 	}
-	if p.quarantined && !p.isCopy && p.mayBeReplaced() {
+	if p.quarantined && !p.isCopy && p.kind != advice.QuarantinedForPredecessor {
 		all = append(all, "If the other cluster was restored from this one and clients have used it, revisions and "+
 			"fencing tokens would fall. In that case, follow docs/undo.md#undo-a-restore instead.")
 	}
