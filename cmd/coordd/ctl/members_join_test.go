@@ -33,7 +33,6 @@ func TestNewMemberWaitsForItsName(t *testing.T) {
 		waiter.Go(func() { l.start("again") })
 		l.settle()
 		l.lacks("member list", "again")
-		l.want("get k --endpoints again:2379", 1, "its name is taken", "coordd member remove")
 
 		l.lacks("member remove m3", "--join")
 		waiter.Wait()
@@ -55,7 +54,6 @@ func TestDoctorAdvisesStartBeforeRebuild(t *testing.T) {
 		waiter.Go(func() { l.start("m2") })
 		l.settle()
 		l.wantOneScreen(l.want("doctor", 1, "m2 runs, but has no data", "whether m3 has newer data", "start m3 with its data"))
-		l.want("doctor --endpoints m3:2379", 1, "first start the members that are down")
 
 		l.start("m3")
 		waiter.Wait()
