@@ -4,6 +4,7 @@ package sim
 
 import (
 	"math"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 )
@@ -15,6 +16,11 @@ type wallClock struct {
 }
 
 func (c *wallClock) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
+
+// hasWrongClocks reports whether the machines of a seed get wrong clocks, which holds for one seed in three.
+func hasWrongClocks(seed uint64) bool {
+	return rand.New(rand.NewPCG(seed, 41)).IntN(3) == 0
+}
 
 // drawClock sets the clock of a machine anew, if the drill has wrong clocks. One in three is right. The others are
 // ahead or behind by between a second and several years, and each order of magnitude is equally likely.

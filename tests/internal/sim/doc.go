@@ -225,6 +225,26 @@
 //     print a better order (awaitResult). A member may need the command rejoin only for a reason (rejoinBeside).
 //   - After the recovery and after each event, the cluster passes checkEnd.
 //
+// In a twelfth drill, [Wiped], the members have one of backupKinds, and go through up to three rebuilds: after the
+// loss of most disks, back to a snapshot, or behind a partition, where the operator abandons the result. Then they lose
+// all disks. Wiped members restart automatically, also while the bucket is unreachable, behind a snapshot or emptied,
+// and if only one machine still has its snapshots. The checks compare the acknowledged writes with the keys in each
+// snapshot and on each timeline of the archive (backedUpKeys).
+//
+//   - No cluster begins empty. With etcd's flags, a member with a backup starts first, because a majority cannot know
+//     of the backups of a machine that is down.
+//   - Without a person's choice, neither a rebuild nor an automatic restore loses a write that one of its sources has.
+//     Each rebuilt cluster reaches the archive before the next loss, because an automatic restore ignores the snapshots
+//     of other clusters than the one that it restores.
+//
+// In a thirteenth drill, [Cloned], older copies of disks start at new addresses while their originals are down, beside
+// members that have missed writes. In some seeds the clones have taken over before, so the originals are the older
+// copies. No member serves without an acknowledged write, unless the operator overrules a clone.
+//
+// In these two drills, the wall clock of each machine may be ahead or behind by up to several years (drawClock). In
+// every third seed, that also holds for [Innocent], [Rebuilding] and [Orders]. A revision may then be used again, and
+// rejoin may need --force for writes that the operator has given up.
+//
 // TestWrongGuesses holds faults against which a move hardly helps, for 15 minutes each. The leader
 // may change twice, and never without a fault.
 //

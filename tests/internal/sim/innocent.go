@@ -66,6 +66,7 @@ func Innocent(seed uint64, dir string) *Result {
 	}
 	c.network.certified = rng.IntN(2) == 0
 	u := &innocent{careless: &careless{archiving: &archiving{drill: &drill{cluster: c, rng: rng, dir: dir}}}}
+	u.wrongClocks = hasWrongClocks(seed)
 	u.play()
 	c.close()
 	r := &Result{Stats: Stats{Rare: c.stats.Rare, Starts: c.stats.Starts, Virtual: c.now()}, Violations: c.violations}

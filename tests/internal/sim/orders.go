@@ -191,7 +191,10 @@ func (u *orderer) checkResult(s *station) {
 	}
 	u.excused = u.excused.without(got)
 	s.rebuilt = true
-	u.awaitServing(s.member)
+	// Only a correct clock is above the revisions of lost writes.
+	if u.awaitServing(s.member); u.wrongClocks {
+		return
+	}
 	writes := u.writes()
 	newest := writes[len(writes)-1]
 	if i := slices.IndexFunc(writes, func(w acked) bool { return w.began < u.since && w.rev >= newest.rev }); i >= 0 {

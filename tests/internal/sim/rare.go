@@ -75,6 +75,12 @@ const (
 	spentOrderAlone
 	spentOrderOnEmptyDisks
 	secondOrder
+	wipedWithoutBucket
+	snapshotAheadOfArchive
+	oneBackupLeft
+	rebuildAbandoned
+	cloneBesideLaggard
+	cloneOverruled
 	releasedLockEnded
 	releasedLockKept
 	restoredUnderSameID
@@ -154,6 +160,13 @@ var combinationNames = [combinations]string{
 	spentOrderAlone:        "wiped member with a spent order reaches nobody",
 	spentOrderOnEmptyDisks: "all members are wiped, and have a spent order",
 	secondOrder:            "second order replaces the result of the first",
+
+	wipedWithoutBucket:     "wiped members cannot reach their bucket",
+	snapshotAheadOfArchive: "automatic restore waits for a later snapshot",
+	oneBackupLeft:          "wiped members have only the snapshots of one machine",
+	rebuildAbandoned:       "rebuilt cluster is given up, and leaves its backups",
+	cloneBesideLaggard:     "clone meets only members that lack writes",
+	cloneOverruled:         "operator lets a clone vote",
 
 	releasedLockEnded:   "restore ends the session of a lock that was released",
 	releasedLockKept:    "restore that keeps the leases brings back a released lock",

@@ -85,13 +85,14 @@ func runRebuilder(seed uint64, dir, title, disaster string, play func(*rebuilder
 	}
 	c.network.certified = rng.IntN(2) == 0
 	u := newRebuilder(&drill{cluster: c, rng: rng, dir: dir})
+	u.wrongClocks = hasWrongClocks(seed)
 	play(u)
 	c.close()
 	r := &Result{Stats: Stats{Rare: c.stats.Rare, Starts: c.stats.Starts, Virtual: c.now()}, Violations: c.violations}
 	if c.failed() {
 		r.Report = fmt.Sprintf(
-			"%s of seed %d: %s; --join %t, archive %t, %d machines\n\nviolations:\n  %s\n\nevents:\n%s",
-			title, seed, disaster, u.production.join, u.bucket != nil, len(u.stations),
+			"%s of seed %d: %s; --join %t, archive %t, wrong clocks %t, %d machines\n\nviolations:\n  %s\n\nevents:\n%s",
+			title, seed, disaster, u.production.join, u.bucket != nil, u.wrongClocks, len(u.stations),
 			c.violations[0].What, c.timeline.between(0, c.violations[0].At, 600))
 	}
 	return r

@@ -157,7 +157,7 @@ func (u *rebuilder) chooseState() (f rebuildFlags, check func(*station, []acked)
 		u.awaitServing(u.production.members()...)
 		u.saveSnapshot()
 		f.Use = "snapshot"
-	case u.oneIn(2):
+	case u.oneIn(2) || u.wrongClocks:
 		for _, w := range u.writes() {
 			f.Target.Revision = max(f.Target.Revision, w.rev)
 		}

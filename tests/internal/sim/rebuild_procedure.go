@@ -19,6 +19,11 @@ func (u *rebuilder) shutDown(group ...*station) {
 	}
 }
 
+// startAll starts those of the members that are down.
+func (u *rebuilder) startAll(group ...*station) {
+	u.boot(membersAt(slices.DeleteFunc(slices.Clone(group), (*station).runs))...)
+}
+
 // slipWhileServing sometimes runs the commands on a stopped member of a healthy cluster.
 func (u *rebuilder) slipWhileServing() {
 	if !u.oneIn(4) {
@@ -163,13 +168,13 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 	u.awaitServing(winner.member)
 	for _, r := range u.rejoin(winner, false, group...) {
 		switch {
-		case r.code == "lost-writes" && u.earlier && u.wrongClocks:
+		case r.code == "lost-writes" && u.wrongClocks && (u.earlier || u.undoing && !u.hasMoreKept(r.at, winner)):
 			// Writes that the operator has given up may be dated after the rebuild.
 			r = u.rejoin(winner, true, r.at)[0]
 		case r.code == "done" || u.earlier:
 		case !u.expect(r, "lost-writes", "unrelated"):
 		case u.undoing && r.code == "lost-writes":
-			if len(u.holds[r.at.firstFiles().Root].without(u.awaitKeys(winner))) == 0 {
+			if !u.hasMoreKept(r.at, winner) {
 				u.violate("rejoin refuses on %s, although the cluster has all its kept writes: %v", r.at.name, r.err)
 			}
 			u.beginAgain(r.at, r.at.firstFiles().Root)
@@ -188,6 +193,11 @@ func (u *rebuilder) prepare(winner *station, group ...*station) bool {
 		u.expect(r, "done")
 	}
 	return !u.failed()
+}
+
+// hasMoreKept reports whether the files that a machine had before any command have writes that a cluster lacks.
+func (u *rebuilder) hasMoreKept(s, winner *station) bool {
+	return len(u.holds[s.firstFiles().Root].without(u.awaitKeys(winner))) > 0
 }
 
 // beginAgain follows the advice of rejoin on a machine that has newer files than the one that was rebuilt.

@@ -125,7 +125,7 @@ func runDrills(t *testing.T, seed uint64, dir string) *Result {
 	}{
 		{"sickness", Sickness}, {"mistakes", Drill}, {"failover", Failover}, {"catchup", CatchUp}, {"archiving", Archiving},
 		{"careless", Careless}, {"latecomers", Latecomers}, {"innocent", Innocent}, {"rebuild", Rebuilding}, {"sessions", Sessions},
-		{"orders", Orders},
+		{"orders", Orders}, {"wiped", Wiped}, {"clones", Cloned},
 	} {
 		if !regexp.MustCompile(*onlyDrill).MatchString(drill.name) {
 			continue
