@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // Clock is a way to compute the first revision of a successor from the time. The data do not show which
@@ -23,7 +24,32 @@ const (
 	ShortClock Clock = "short"
 	// LongClock counts 2^20 revisions a second since 1970. It has 16 digits.
 	LongClock Clock = "long"
+	// EtcdClock is the default for files that etcd wrote. It selects [ShortClock], unless their revision is too long
+	// for that. Their level would select [LongClock], whose revisions make clients in Lua miss events.
+	EtcdClock Clock = "etcd"
 )
+
+// firstTooLong is the lowest revision with more digits than [ShortClock] gives.
+const firstTooLong = 1e14
+
+// DefaultClock returns the clock for a successor of the data in a file, if the operator has chosen none.
+func DefaultClock(file *backend.Backend) Clock {
+	if file.WrittenByEtcd() {
+		return EtcdClock
+	}
+	return ""
+}
+
+// resolve returns the clock that c selects for data with a revision.
+func (c Clock) resolve(revision int64) Clock {
+	switch {
+	case c != EtcdClock:
+		return c
+	case revision < firstTooLong:
+		return ShortClock
+	}
+	return ""
+}
 
 // minRaise is the least difference between the last revision in the data of another cluster and the
 // first revision of its successor, at level 1. At higher levels it applies only to data that are ahead of
@@ -67,6 +93,7 @@ func (x *executor) raised(proposed int64) int64 {
 // that of the data, and their format level. The others set the lowest level that has the clock, as an
 // import and the stored seeds of earlier releases require.
 func (m *Machine) SetClock(c Clock) error {
+	c = c.resolve(m.KV.Revision())
 	if err := c.check(m.KV.Revision()); err != nil {
 		return err
 	}
@@ -87,6 +114,7 @@ func (m *Machine) SetClockKeepingLevel(c Clock) error {
 		return m.SetClock(c)
 	}
 	rev := m.KV.Revision()
+	c = c.resolve(rev)
 	if err := c.check(rev); err != nil || c != LongClock || rev >= protocol.FirstLongRevision {
 		return err
 	}
@@ -102,7 +130,7 @@ func (c Clock) check(revision int64) error {
 	switch {
 	case c != "" && c != ShortClock && c != LongClock:
 		return fmt.Errorf("the revision clock %q is unknown; choose %s or %s", c, ShortClock, LongClock)
-	case c == ShortClock && revision >= 1e14:
+	case c == ShortClock && revision >= firstTooLong:
 		return fmt.Errorf("the data have reached revision %d, and revisions cannot fall to 14 digits; "+
 			"use --revision-digits 16", revision)
 	}

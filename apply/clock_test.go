@@ -67,6 +67,20 @@ func TestShortClockCannotLower(t *testing.T) {
 	}
 }
 
+func TestEtcdClockIsShortIfTheRevisionFits(t *testing.T) {
+	now := time.Date(2030, 3, 1, 0, 0, 0, 0, time.UTC)
+	for revision, want := range map[int64]apply.Clock{100: apply.ShortClock, 1e14 - 1: apply.LongClock, 1e15: apply.LongClock} {
+		r := newReplica(t)
+		must.OK(t, r.m.KV.Raise(revision))
+		r.m.Publish()
+		r.m.Members.SetLevel(member.FirstLevel)
+		must.OK(t, r.m.SetClockKeepingLevel(apply.EtcdClock))
+		if got := apply.FirstRevision(r.m.Members.Level(), revision, now); got != want.At(now) {
+			t.Errorf("revision %d continues at %d, want the %s clock", revision, got, want)
+		}
+	}
+}
+
 func TestClockThatKeepsTheLevel(t *testing.T) {
 	now := time.Date(2072, 3, 1, 0, 0, 0, 0, time.UTC)
 	for _, c := range []struct {

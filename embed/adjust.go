@@ -5,9 +5,7 @@ package embed
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -138,15 +136,14 @@ func (l *loader) checkStray() (all remarks) {
 		if found == "" {
 			continue
 		}
-		problem := fmt.Sprintf("--%s is %q, which begins or ends with %+q", name, text, found)
 		path, isPath := text, slices.Contains(paths, name)
 		if name == "name" && l.Config.Dir == "" {
 			path, isPath = l.Config.resolved().Dir, true
 		}
-		if _, err := os.Stat(path); isPath && errors.Is(err, os.ErrNotExist) {
-			return refuse("--"+name, "%s: correct the value, or create %q if you mean it", problem, path)
+		if err := spelling.CheckNewPath(name, text, path); isPath && err != nil {
+			return refuse("--"+name, "%w", err)
 		}
-		all.add(warn("--"+name, problem))
+		all.add(warn("--"+name, fmt.Sprintf("--%s is %q, which begins or ends with %+q", name, text, found)))
 	}
 	return all
 }

@@ -145,7 +145,7 @@ func hashOf(t *testing.T, path string) uint32 {
 	return h.Sum
 }
 
-// A check reads a file once. A restore reads the snapshot once, and then its copy.
+// A check reads a file once. A restore reads the snapshot once, and then its copy. Ending sessions takes one more pass.
 func TestPasses(t *testing.T) {
 	testlong.Skip(t)
 	data := history(t, 1200, 10_000, false)
@@ -166,7 +166,11 @@ func TestPasses(t *testing.T) {
 	if n := passes(func() error { return Check(t.Context(), path, nil) }); n < 0.9 || n > 1.1 {
 		t.Errorf("a check takes %.2f passes", n)
 	}
-	if n := passes(func() error { _, err := Restore(t.Context(), restoring(path, t.TempDir())); return err }); n > 2.3 {
-		t.Errorf("a restore takes %.2f passes", n)
+	for keepLeases, limit := range map[bool]float64{true: 2.3, false: 3.7} {
+		r := restoring(path, t.TempDir())
+		r.KeepLeases = keepLeases
+		if n := passes(func() error { _, err := Restore(t.Context(), r); return err }); n > limit {
+			t.Errorf("with KeepLeases %t, a restore takes %.2f passes", keepLeases, n)
+		}
 	}
 }

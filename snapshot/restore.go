@@ -32,7 +32,7 @@ type Restoring struct {
 	// KeepRevisions continues at the revision of the snapshot, instead of above all revisions that
 	// the old cluster can have used. Clients of the old cluster must not use the new one then.
 	KeepRevisions bool
-	// Clock is the clock by which the revision is raised otherwise. The default is that of the snapshot.
+	// Clock is the clock by which the revision is raised otherwise. The default is [apply.DefaultClock].
 	Clock apply.Clock
 	// KeepLeases lets the sessions go on, as KeepRevisions does. A lock that was released after the snapshot can then
 	// have two holders.
@@ -60,6 +60,9 @@ func Restore(ctx context.Context, r Restoring) (_ datadir.New, err error) {
 	if err != nil {
 		return datadir.New{}, err
 	}
+	if r.Clock == "" && !r.KeepRevisions {
+		r.Clock = defaultClock(r.Path)
+	}
 	data := fmt.Sprintf("%x", sum)
 	ends := r.endsSessions(ctx)
 	if ends {
@@ -79,6 +82,16 @@ func Restore(ctx context.Context, r Restoring) (_ datadir.New, err error) {
 		n.Fill = splitbrain.FillAsCopy(n.Fill)
 	}
 	return n, r.Dir.Restore(n, datadir.Options{})
+}
+
+// defaultClock returns [apply.DefaultClock] for the file at path.
+func defaultClock(path string) apply.Clock {
+	b, err := backend.Open(path, backend.Options{ReadOnly: true, TablesOnly: true})
+	if err != nil {
+		return "" // the copy reports the damage
+	}
+	defer b.Close() // it was only read, so an error loses nothing
+	return apply.DefaultClock(b)
 }
 
 // endsSessions reports whether the snapshot may have sessions that must end.

@@ -19,6 +19,10 @@ func CheckStorageVersion(version string) error {
 		"the data have the storage version %q, and this release of coordd reads those of etcd 3.5 to 3.7", version)
 }
 
+// WrittenByEtcd reports whether the file had no valid checksum of coordd when it was opened. The files of release 0.1
+// have none either, and nothing else tells them from those of etcd.
+func (b *Backend) WrittenByEtcd() bool { return !b.opened.hasSum }
+
 // FromEtcd prepares a closed copy of a data file of etcd for writing. Unlike [Options.Adopt], it keeps the
 // position.
 func FromEtcd(path string, o Options) error { return relabel(path, o, storageVersion) }

@@ -3,11 +3,15 @@ package recovery
 import (
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
@@ -17,53 +21,65 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// commandsWithQuotas returns the commands that create a member from data with two quotas. That of a/ is full.
-func commandsWithQuotas(t *testing.T) map[string][]string {
-	archive := t.TempDir()
-	c := cluster.New(t, 1, "--backup-url", archive)
+// snapshotWithQuotas returns a snapshot with two quotas. That of a/ is full.
+func snapshotWithQuotas(t *testing.T) string {
+	c := cluster.New(t, 1)
 	c.AwaitLevel(t)
 	own := c.Native(t)
 	must.Get(own.SetQuota(t.Context(), "a/", client.QuotaLimits{Keys: 1}))(t)
 	must.Get(own.SetQuota(t.Context(), "-it's b/", client.QuotaLimits{Bytes: 1<<20 + 1}))(t)
 	must.Get(own.Put(t.Context(), "a/1", "old"))(t)
-	revision := must.Get(own.Put(t.Context(), "a/1", "v"))(t).Header.Revision
-	cluster.Eventually(t, limit, func() error {
-		if r := cluster.Run(t, limit, "backup", "verify", archive); !strings.Contains(r.Stdout, fmt.Sprint("up to revision ", revision)) {
-			return fmt.Errorf("the archive is behind: %+v", r)
-		}
-		return nil
-	})
-	snapshot := save(t, c.Members[0])
-	c.Members[0].Stop()
-	return map[string][]string{
-		"snapshot": {"snapshot", "restore", snapshot},
-		"archive":  {"backup", "restore", archive},
-		"recover":  {"recover", "--force", "--from", c.Members[0].Dir},
-	}
+	must.Get(own.Put(t.Context(), "a/1", "v"))(t)
+	defer c.Members[0].Stop()
+	return save(t, c.Members[0])
 }
 
 func TestClockAndQuotas(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
-	for name, command := range commandsWithQuotas(t) {
-		with := func(flags ...string) []string { return slices.Concat(command, flags) }
-		for _, clock := range []string{"short", "long"} {
-			t.Run(name+"/"+clock, func(t *testing.T) {
-				digits := map[string]string{"short": "14", "long": "16"}[clock]
-				c, notes := startWithClock(t, with("--revision-digits", digits), clock)
-				if notes != "" {
-					t.Errorf("notes in spite of --revision-digits: %s", notes)
-				}
-				wantQuotas(t, c.Native(t))
-			})
-		}
+	snapshot := snapshotWithQuotas(t)
+	for digits, clock := range map[string]string{"14": "short", "16": "long"} {
+		t.Run(clock, func(t *testing.T) {
+			c, notes := startWithClock(t, []string{"snapshot", "restore", snapshot, "--revision-digits", digits}, clock)
+			if notes != "" {
+				t.Errorf("notes in spite of --revision-digits: %s", notes)
+			}
+			wantQuotas(t, c.Native(t))
+		})
 	}
 }
 
-// usualNotes matches what a restore or a recovery prints also without a clock.
+// Clients in Lua, such as APISIX, round revisions of more than 14 digits, and then miss events.
+func TestFilesOfEtcdGetShortRevisions(t *testing.T) {
+	testlong.Skip(t)
+	t.Parallel()
+	e := startEtcd(t, 2, nil)[0]
+	must.Get(e.client.Put(t.Context(), "k", "v"))(t)
+	// Ending a session raises the revision, too.
+	session := must.Get(e.client.Grant(t.Context(), 300))(t).ID
+	must.Get(e.client.Put(t.Context(), "leased", "v", clientv3.WithLease(session)))(t)
+	snapshot := filepath.Join(t.TempDir(), "etcd.db")
+	stream := must.Get(e.client.Snapshot(t.Context()))(t)
+	must.OK(t, os.WriteFile(snapshot, must.Get(io.ReadAll(stream))(t), 0o600), stream.Close())
+
+	for _, command := range [][]string{
+		{"snapshot", "restore", snapshot},
+		{"rebuild", "--use", snapshot, "--force", "--yes", "--on", "new", "--"},
+		{"import", "--from", e.killed(t)},
+	} {
+		earliest := apply.ShortClock.At(time.Now())
+		m := created(t, command...)
+		got := must.Get(connect(t, m.ClientURL).Get(t.Context(), "k"))(t).Header.Revision
+		if latest := apply.ShortClock.At(time.Now()); got < earliest || got > latest {
+			t.Errorf("%s: the revision is %d, but the clock went from %d to %d", command[0], got, earliest, latest)
+		}
+		m.Kill()
+	}
+}
+
+// usualNotes matches what a restore prints also without a clock.
 var usualNotes = regexp.MustCompile(`Note: the new cluster replaces that of the backup.*\n` +
-	`|Note: this is a cluster of one member.*\nFor more members.*\n` +
-	`|Note: if the cluster has an archive(.*\n){3}Recover on only one machine.*\n$`)
+	`|Note: this is a cluster of one member.*\nFor more members.*\n`)
 
 // startWithClock starts the member that a command creates, and checks its revision. It returns the command's notes,
 // except the usual ones.
@@ -85,7 +101,7 @@ func startWithClock(t *testing.T, command []string, clock string) (_ *cluster.Cl
 	return c, usualNotes.ReplaceAllString(r.Stderr, "")
 }
 
-// wantQuotas checks that the quotas of commandsWithQuotas are counted and enforced.
+// wantQuotas checks that the quotas of snapshotWithQuotas are counted and enforced.
 func wantQuotas(t *testing.T, c *client.Client) {
 	t.Helper()
 	want := []string{"-it's b/: 0 of 0 keys, 0 of 1048577 bytes", "a/: 1 of 1 keys, 68 of 0 bytes"}

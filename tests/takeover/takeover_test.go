@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -249,6 +250,11 @@ func TestForceNewCluster(t *testing.T) {
 	s.run(s.coordd, m)
 	s.want("1", m)
 	s.put(m, "2")
+	// Clients in Lua round longer revisions.
+	status := cluster.Run(t, limit, "get", "k", "-w", "fields", "--endpoints", m.ClientURL).Stdout
+	if !regexp.MustCompile(`"Revision" : \d{13,14}\n`).MatchString(status) {
+		t.Errorf("want a raised revision of at most 14 digits, got\n%s", status)
+	}
 }
 
 func TestAbort(t *testing.T) {

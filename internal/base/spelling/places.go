@@ -19,6 +19,16 @@ var stray = regexp.MustCompile(`^(--|[\s\p{Z}\p{Cf}"'“‘„])|[\s\p{Z}\p{Cf}"
 // has removed, and the next flag after a missing value. It returns "" if there are none.
 func Stray(text string) string { return stray.FindString(text) }
 
+// CheckNewPath returns an error if text, the value of a flag, has [Stray] characters, and the path that follows from it
+// does not exist. A member and a restore that differ in those characters would use different directories.
+func CheckNewPath(flag, text, path string) error {
+	if found := Stray(text); found != "" && missing(path) {
+		return fmt.Errorf("--%s is %q, which begins or ends with %+q: correct the value, or create %q if you mean it",
+			flag, text, found, path)
+	}
+	return nil
+}
+
 // missing reports whether a path certainly does not exist.
 func missing(path string) bool {
 	_, err := os.Lstat(path)

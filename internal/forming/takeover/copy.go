@@ -64,7 +64,12 @@ func (t *taker) convert(ctx context.Context, c choice) (_ *choice, err error) {
 		members = append(members, m)
 	}
 	err = t.etcd.Convert(ctx, t.dir.copy(), t.progress("converts the data"), func(m *apply.Machine) error {
-		return m.Continue(c.Start.Index, c.Start.Term, members, c.Origin, t.Version)
+		err := m.Continue(c.Start.Index, c.Start.Term, members, c.Origin, t.Version)
+		if err != nil || !t.Alone || len(members) == 1 {
+			return err
+		}
+		// --force-new-cluster raises the revision next, before the cluster can raise its level.
+		return cmp.Or(m.SetClock(apply.EtcdClock), m.Commit(true))
 	})
 	if err != nil {
 		return nil, err

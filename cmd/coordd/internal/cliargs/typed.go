@@ -111,6 +111,11 @@ func respell(c *cobra.Command, f *pflag.Flag) {
 		rewrite = withoutScheme
 	case kind == "string" && f.Name != "write-out": // nobody expects two formats, but aliases set one
 		rewrite = func(text string) (string, error) {
+			if f.Name == "data-dir" || f.Name == "wal-dir" { // A member would refuse the same text.
+				if err := spelling.CheckNewPath(f.Name, text, spelling.Home(text)); err != nil {
+					return "", err
+				}
+			}
 			if pathFlag.MatchString(f.Name) {
 				text = ReadPath(c, text)
 			}

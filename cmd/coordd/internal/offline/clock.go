@@ -26,7 +26,7 @@ var clockByDigits = map[string]apply.Clock{"14": apply.ShortClock, "16": apply.L
 
 func (c *clockFlag) register(f *pflag.FlagSet) {
 	f.StringVar(&c.digits, "revision-digits", "", "digits of the raised revisions: 14 for clients that round larger "+
-		"numbers, or 16 if clients have seen 16; equal for all members (default 14 from format level 2 on)")
+		"numbers, or 16 if clients have seen 16; equal for all members (default 14, unless the data need 16)")
 }
 
 // resolve checks the flag, and sets the clock by it.
@@ -43,8 +43,8 @@ var clockNotes = map[apply.Clock]string{
 	apply.LongClock: "Note: the revisions will have 16 digits, which clients in Lua, such as APISIX, round.\n" +
 		"If no client has seen such revisions yet, create the members with --revision-digits 14 instead.\n" +
 		"Otherwise, add --revision-digits 16 when you restore any other snapshot from before now, or the revisions can fall.\n",
-	apply.ShortClock: "Note: the revisions will have at most 14 digits. If clients have seen 16 digits, as after a restore of a snapshot of etcd\n" +
-		"or of an older release, create the members with --revision-digits 16 instead, or the revisions will fall.\n",
+	apply.ShortClock: "Note: the revisions will have at most 14 digits. If clients have seen 16 digits, as after a restore of etcd's files\n" +
+		"with release 0.9.0 or earlier, create the members with --revision-digits 16 instead, or the revisions will fall.\n",
 }
 
 // note tells the user of --revision-digits if nobody has chosen the digits, and they make a difference for the new

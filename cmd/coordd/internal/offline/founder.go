@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // founderFlags are the flags of commands that create a founding member of a new cluster.
@@ -25,9 +26,14 @@ func (o *founderFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.token, "initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
 }
 
-// dataDir returns the data directory of the member.
-func (o *founderFlags) dataDir() datadir.Dir {
-	return datadir.Dir{Root: cmp.Or(o.dir, o.name+".etcd"), WAL: o.walDir}
+// newMemberDir returns the directories for the values of --name, --data-dir and --wal-dir. It refuses a name that the
+// member would refuse. Package cliargs has done that for the directories.
+func newMemberDir(name, dir, walDir string) (datadir.Dir, error) {
+	d := datadir.Dir{Root: cmp.Or(dir, name+".etcd"), WAL: walDir}
+	if err := spelling.CheckNewPath("name", name, d.Root); err != nil && dir == "" {
+		return d, exit.With(exit.Arguments, err)
+	}
+	return d, nil
 }
 
 // founder returns the description of the member. Its ids depend on data, the name of the first contents.

@@ -1,12 +1,14 @@
 package offline
 
 import (
+	"cmp"
 	"net"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
@@ -79,10 +81,14 @@ func NewImport(s *Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		dir := to.dataDir()
+		dir, err := newMemberDir(to.name, to.dir, to.walDir)
+		if err != nil {
+			return err
+		}
 		report, err := recovery.Import(cmd.Context(), dirs, dir, func(data string) (datadir.New, error) {
-			founder, err = to.founder(data + string(clock.Clock))
-			founder.Clock = clock.Clock
+			chosen := cmp.Or(clock.Clock, apply.EtcdClock)
+			founder, err = to.founder(data + string(chosen))
+			founder.Clock = chosen
 			founder.ClockSetsLevel = true
 			return founder, err
 		})

@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"cmp"
 	"io"
 	"net"
 	"strings"
@@ -106,9 +105,13 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 	if err := o.clock.resolve(cmd); err != nil {
 		return snapshot.Restoring{}, err
 	}
+	dir, err := newMemberDir(o.name, o.dir, o.walDir)
+	if err != nil {
+		return snapshot.Restoring{}, err
+	}
 	urls, err = ownurls.Respell(cmd.Context(), net.DefaultResolver, o.name, cluster, urls)
 	return snapshot.Restoring{
-		Dir:           datadir.Dir{Root: cmp.Or(o.dir, o.name+".etcd"), WAL: o.walDir},
+		Dir:           dir,
 		Name:          o.name,
 		PeerURLs:      urls,
 		Cluster:       cluster,
