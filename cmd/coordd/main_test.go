@@ -172,6 +172,7 @@ func TestFailures(t *testing.T) {
 		{1, []string{`"positional" is not a valid flag`, "coordd help"}, []string{"positional"}},
 		{1, []string{`"gett"`, "did you mean get?"}, []string{"gett", "k"}},
 		{1, []string{"coordd rebuild", "coordd rejoin"}, []string{"restore", "backup.db"}},
+		{1, []string{"coordd rebuild", "coordd rejoin"}, []string{"recover", "--data-dir", "d"}},
 		{1, []string{`"delete"`, "did you mean del?"}, []string{"delete", "k"}},
 		{1, []string{"--advertise-client-urls is required"}, []string{"--listen-client-urls", "http://127.0.0.1:1"}},
 		{1, []string{"address already in use", taken.Addr().String()}, []string{"--listen-peer-urls", "http://127.0.0.1:0", "--listen-client-urls", takenURL, "--advertise-client-urls", takenURL, "--log-level", "fatal"}},

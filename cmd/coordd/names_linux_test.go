@@ -44,7 +44,7 @@ var nameUses = map[string][]nameUse{
 	"backup delete":  {{run: `coordd backup delete -- "$N"`}},
 	"backup list":    {{run: `coordd backup list -- "$N"`}},
 	"backup open":    {{run: `coordd backup open "./$N" -- true`}},
-	"backup restore": {{run: `coordd backup restore --data-dir new -- "$N"`}},
+	"backup restore": {{run: `coordd backup restore --to-snapshot new -- "$N"`}},
 	"backup verify":  {{run: `coordd backup verify -- "$N"`}},
 	"check data":     {{run: `coordd check data -- "$N"`}},
 	"cluster kill":   {{run: `coordd cluster kill --data-dir "$N" -- "$N"`}},
@@ -162,12 +162,6 @@ var nameUses = map[string][]nameUse{
 			coordd rebuild --force --dry-run -- --name="${N/=}" --data-dir="$N.d" --initial-advertise-peer-urls=$PEER`,
 		hint:  `in a script: (.*)\)\.`,
 		paste: `coordd rebuild --force HINT -- --name="${N/=}" --data-dir="$N.d" --initial-advertise-peer-urls=$PEER | grep ^Rebuilt`,
-	}},
-	"recover": {{
-		run: `coordd snapshot save s.db; coordd snapshot restore s.db --data-dir old >log 2>&1
-			coordd recover --force --from old --data-dir "$N"`,
-		hint:  `Start this member with (.*), in place`,
-		paste: `set -- HINT; test -d "$2/member"`,
 	}},
 }
 

@@ -120,7 +120,7 @@ func TestEmptyStartByMistake(t *testing.T) {
 	awaitOutput(t, "archive-shared", "doctor", "-w", "json", "--endpoints", m.ClientURL)
 	wipe(t, m)
 	refused(t, "several clusters", "backup", "verify", dir, "--latest")
-	run(t, nil, "backup", "restore", dir, "--position", first.Position, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	restoreArchive(t, m, dir, "--position", first.Position)
 	c.Start(t)
 	put(t, native, "k", "later")
 	awaitArchived(t, c)
@@ -163,28 +163,26 @@ func TestRestoreThreeMembers(t *testing.T) {
 
 	put(t, native, "app/a", "worse")
 	wipe(t, c.Members...)
-	selection := []string{"--at", at}
-	for _, m := range c.Members {
+	file, selection := filepath.Join(t.TempDir(), "backup.db"), []string{"--at", at}
+	for range 2 { // The printed position selects the same state.
 		var printed struct {
 			Revision int64
 			Position string
 		}
-		run(t, &printed, append([]string{"backup", "restore", dir, "--name", m.Name, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.PeerURL,
-			"--initial-cluster", m.Args()[slices.Index(m.Args(), "--initial-cluster")+1]}, selection...)...)
+		run(t, &printed, append([]string{"backup", "restore", dir, "--to-snapshot", file}, selection...)...)
 		if selection = []string{"--position", printed.Position}; printed.Revision != good {
 			t.Errorf("restored revision %d, want %d", printed.Revision, good)
 		}
 	}
+	restoreAll(t, c, file)
 	c.Start(t)
 	if got, revision := value(t, native, "app/a"); got != "good" || revision <= last+3 {
 		t.Errorf("after the restore: %q at revision %d", got, revision)
 	}
 	c.SameHash(t, waitTimeout)
 
-	file := filepath.Join(t.TempDir(), "backup.db")
-	run(t, nil, append([]string{"backup", "restore", dir, "--to-snapshot", file}, selection...)...)
 	run(t, nil, "snapshot", "verify", file)
-	refused(t, "omit --data-dir", "backup", "restore", dir, "--to-snapshot", file, "--data-dir", t.TempDir())
+	refused(t, "use `coordd rebuild`", "backup", "restore", dir)
 	if !testing.Short() {
 		run(t, nil, append([]string{"backup", "restore", dir, "--to-snapshot", file, "--for-etcd", "3.6"}, selection...)...)
 		if r := cluster.RunCommand(t, waitTimeout, testprog.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", t.TempDir()); r.Code != 0 {
@@ -215,7 +213,7 @@ func TestCopyForksTheArchive(t *testing.T) {
 	}
 	awaitOutput(t, "archive-fork", "doctor", "-w", "json", "--endpoints", m.ClientURL)
 	awaitArchived(t, c)
-	refused(t, "has a fork", "backup", "restore", dir, "--data-dir", t.TempDir())
+	refused(t, "has a fork", "backup", "restore", dir, "--to-snapshot", filepath.Join(t.TempDir(), "db"))
 	refused(t, "has a fork", "backup", "verify", dir)
 	revert := []string{"revert", "k", "--from-backup", dir, "--position", original, "--dry-run", "--endpoints", m.ClientURL}
 	if out := run(t, nil, revert...); !strings.Contains(out, "+ original") {
@@ -257,8 +255,8 @@ func TestDamagedObject(t *testing.T) {
 	must.OK(t, os.Truncate(newest, 100))
 	to := filepath.Join(t.TempDir(), "data")
 	refused(t, newest+" is damaged", "backup", "verify", dir)
-	refused(t, newest+" is damaged", "backup", "restore", dir, "--data-dir", to)
-	run(t, nil, "backup", "restore", dir, "--data-dir", to, "--rev", fmt.Sprint(good))
+	refused(t, newest+" is damaged", "backup", "restore", dir, "--to-snapshot", to)
+	run(t, nil, "backup", "restore", dir, "--to-snapshot", to, "--rev", fmt.Sprint(good))
 }
 
 func TestEarlierSnapshotReplacesADamagedOne(t *testing.T) {
@@ -278,7 +276,7 @@ func TestEarlierSnapshotReplacesADamagedOne(t *testing.T) {
 	must.OK(t, err)
 	must.OK(t, os.Truncate(bases[1], 100))
 	refused(t, bases[1]+" is damaged", "backup", "verify", dir, "--latest", "--identity-file", identity)
-	out := run(t, nil, "backup", "restore", dir, "--identity-file", identity, "--data-dir", t.TempDir())
+	out := run(t, nil, "backup", "restore", dir, "--identity-file", identity, "--to-snapshot", filepath.Join(t.TempDir(), "db"))
 	if !strings.Contains(out, bases[1]+" is damaged") || !strings.Contains(out, fmt.Sprint("up to revision ", last)) {
 		t.Errorf("got %s", out)
 	}

@@ -147,9 +147,7 @@ func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
 	earlier.Kill()
 	dir := t.TempDir()
 	c := joined(t, "--backup-url", dir)
-	for _, m := range c.Members {
-		run(t, nil, withSettings(m, "snapshot", "restore", snapshot)...)
-	}
+	restoreAll(t, c, snapshot)
 	c.Start(t)
 	run(t, nil, "put", "k", "production", "--endpoints", c.Members[0].ClientURL)
 	awaitArchived(t, c)
@@ -284,11 +282,9 @@ func TestRefreshByRestore(t *testing.T) {
 	contacts := countContacts(t, production.Members...)
 
 	staging := joined(t, "--backup-url", ours)
-	refresh := func(want string, command ...string) {
+	refresh := func(want, snapshot string) {
 		wipe(t, staging.Members...)
-		for _, m := range staging.Members {
-			run(t, nil, withSettings(m, append(command, "--as-copy")...)...)
-		}
+		restoreAll(t, staging, snapshot, "--as-copy")
 		staging.Start(t)
 		wantEverywhere(t, staging, want)
 		wantCopy(t, true, staging.Members...)
@@ -296,9 +292,10 @@ func TestRefreshByRestore(t *testing.T) {
 		awaitArchived(t, staging)
 		run(t, nil, "backup", "verify", ours, "--latest")
 	}
-	refresh("snapshot", "snapshot", "restore", snapshot)
-	refresh("archive", "backup", "restore", theirs)
-	refresh("staging", "snapshot", "restore", snapshotOf(t, staging, "staging"))
+	refresh("snapshot", snapshot)
+	archived, _ := archivedSnapshot(t, theirs)
+	refresh("archive", archived)
+	refresh("staging", snapshotOf(t, staging, "staging"))
 	if n := contacts(); n != 0 {
 		t.Errorf("staging has contacted production %d times", n)
 	}

@@ -186,16 +186,15 @@ func randomHistory(t *testing.T, url string, writing, reading []string) {
 	// restored serves a restore with its revisions, and reads it.
 	restored := func(flags ...string) (got state) {
 		m := cluster.NewMember(t, "m")
-		var printed struct{ Revision int64 }
-		run(t, &printed, slices.Concat([]string{"backup", "restore", url, "--keep-revisions", "--data-dir", m.Dir, "--name", m.Name,
-			"--initial-advertise-peer-urls", m.PeerURL}, reading, flags)...)
+		snapshot, printed := archivedSnapshot(t, url, slices.Concat(reading, flags)...)
+		restoreSnapshot(t, m, snapshot, "--keep-revisions")
 		m.Restart(t)
 		defer m.Kill()
 		root := asRoot(t, m.ClientURL)
 		defer root.Close()
 		var err error
-		if got.revision, got.text, err = read(limited(t), root); err != nil || got.revision != printed.Revision {
-			t.Fatalf("%q has printed revision %d, and restored %d: %v", flags, printed.Revision, got.revision, err)
+		if got.revision, got.text, err = read(limited(t), root); err != nil || got.revision != printed {
+			t.Fatalf("%q has printed revision %d, and restored %d: %v", flags, printed, got.revision, err)
 		}
 		return got
 	}

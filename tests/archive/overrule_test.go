@@ -21,7 +21,7 @@ func afterDrill(t *testing.T, size int, dir string) (c *cluster.Cluster, drill s
 	awaitArchived(t, c)
 	c.Kill()
 	must.OK(t, os.Rename(m.Dir, m.Dir+".production"))
-	run(t, nil, "backup", "restore", dir, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	restoreArchive(t, m, dir)
 	m.Restart(t)
 	run(t, nil, "put", "k", "drill", "--endpoints", m.ClientURL)
 	awaitArchived(t, c)
@@ -54,7 +54,7 @@ func wantChosen(t *testing.T, c *cluster.Cluster, dir string) {
 func wantRestored(t *testing.T, dir, want string) {
 	t.Helper()
 	restored := cluster.NewMember(t, "restored")
-	run(t, nil, "backup", "restore", dir, "--data-dir", restored.Dir, "--name", restored.Name, "--initial-advertise-peer-urls", restored.PeerURL)
+	restoreArchive(t, restored, dir)
 	restored.Restart(t)
 	if got := run(t, nil, "get", "k", "--print-value-only", "--endpoints", restored.ClientURL); got != want+"\n" {
 		t.Errorf("restored %q, want %q", got, want)
@@ -104,7 +104,7 @@ func TestOverruleWhileTheSuccessorServes(t *testing.T) {
 	awaitArchived(t, c)
 	c.Kill()
 	must.OK(t, os.RemoveAll(later.Dir))
-	run(t, nil, "backup", "restore", dir, "--data-dir", later.Dir, "--name", later.Name, "--initial-advertise-peer-urls", later.PeerURL)
+	restoreArchive(t, later, dir)
 	later.Restart(t)
 	run(t, nil, "put", "k", "later", "--endpoints", later.ClientURL)
 	awaitArchived(t, c)

@@ -122,8 +122,7 @@ func TestRebuildFromCompressedSnapshotOfOtherMachines(t *testing.T) {
 	source.Kill()
 
 	m := joined(t).Members[0]
-	run(t, nil, withSettings(m, "snapshot", "restore", file)...)
-	refused(t, "wait for their first start", rebuildOn(m)...)
+	refused(t, "run `coordd rebuild --use FILE`", withSettings(m, "snapshot", "restore", file)...)
 	_, next, _ := strings.Cut(run(t, nil, rebuildOn(m, "--use", file)...), "Next:")
 	if !strings.Contains(next, "--endpoints") || strings.Contains(next, source.Members[0].PeerURL) {
 		t.Errorf("the next steps are:%s", next)

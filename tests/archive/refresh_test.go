@@ -3,7 +3,6 @@ package archive
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/testlong"
@@ -20,7 +19,7 @@ func snapshotOf(t *testing.T, c *cluster.Cluster, value string) string {
 
 // restoreAlone restores a snapshot as a cluster of one member, and starts it.
 func restoreAlone(t *testing.T, m *cluster.Member, snapshot string) *cluster.Cluster {
-	run(t, nil, "snapshot", "restore", snapshot, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	restoreSnapshot(t, m, snapshot)
 	m.Restart(t)
 	return &cluster.Cluster{Members: []*cluster.Member{m}}
 }
@@ -34,16 +33,10 @@ func TestRefreshOfStaging(t *testing.T) {
 	third := snapshotOf(t, restoreAlone(t, production.Members[0], second), "third")
 	production.Kill()
 
-	staging, join := joined(t, "--backup-url", dir), []string(nil)
-	for _, m := range staging.Members {
-		join = append(join, m.PeerURL)
-	}
+	staging := joined(t, "--backup-url", dir)
 	for night, snapshot := range []string{first, second, third} {
 		wipe(t, staging.Members...)
-		for _, m := range staging.Members {
-			run(t, nil, "snapshot", "restore", snapshot, "--", "--data-dir", m.Dir, "--name", m.Name, "--listen-peer-urls", m.PeerURL,
-				"--initial-advertise-peer-urls", m.PeerURL, "--join", strings.Join(join, ","), "--expect", "3")
-		}
+		restoreAll(t, staging, snapshot)
 		staging.Start(t)
 		run(t, nil, "put", "night", fmt.Sprint(night), "--endpoints", staging.Members[0].ClientURL)
 		leader := awaitArchived(t, staging)

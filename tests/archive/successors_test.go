@@ -21,7 +21,7 @@ func TestLateDisksWait(t *testing.T) {
 	m.Kill()
 	must.OK(t, os.Rename(m.Dir, m.Dir+".late"))
 	for range 2 {
-		run(t, nil, "backup", "restore", dir, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+		restoreArchive(t, m, dir)
 		c.Start(t)
 		put(t, native, "k", "later")
 		awaitArchived(t, c)
@@ -52,7 +52,8 @@ func TestDrillAtTheSameAddress(t *testing.T) {
 
 	drill := &cluster.Cluster{Members: []*cluster.Member{cluster.NewMember(t, m.Name, "--backup-url", dir)}}
 	drill.Members[0].Advertised = m.PeerURL
-	run(t, nil, "backup", "restore", dir, "--data-dir", drill.Members[0].Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	snapshot, _ := archivedSnapshot(t, dir)
+	restoreSnapshot(t, drill.Members[0], snapshot, "--initial-advertise-peer-urls", m.PeerURL)
 	drill.Start(t)
 	awaitArchived(t, drill)
 	drill.Kill()

@@ -22,8 +22,7 @@ func TestOldMachineReturns(t *testing.T) {
 	restore := func(value string, more ...string) {
 		t.Helper()
 		m := cluster.NewMember(t, "m", flags...)
-		run(t, nil, append([]string{"backup", "restore", dir, "--identity-file", identity, "--data-dir", m.Dir, "--name", m.Name,
-			"--initial-advertise-peer-urls", m.PeerURL}, more...)...)
+		restoreArchive(t, m, dir, append(more, "--identity-file", identity)...)
 		m.Restart(t)
 		if got := run(t, nil, "get", "k", "--print-value-only", "--endpoints", m.ClientURL); got != value+"\n" {
 			t.Fatalf("restored %q, want %q", got, value)

@@ -100,11 +100,14 @@ func TestBackups(t *testing.T) {
 		awaitArchived(t, m)
 		m.Stop()
 
-		for command, source := range map[string]string{"snapshot": snapshot, "backup": archive} {
+		replayed := filepath.Join(t.TempDir(), "replayed.db")
+		run(t, to, "backup", "verify", archive)
+		run(t, to, "backup", "restore", archive, "--to-snapshot", replayed)
+		for _, source := range []string{snapshot, replayed} {
 			restored := cluster.Prepare(t, 1)
 			m := restored.Members[0]
-			run(t, to, command, "verify", source)
-			run(t, to, command, "restore", source, "--data-dir", m.Dir, "--name", m.Name,
+			run(t, to, "snapshot", "verify", source)
+			run(t, to, "snapshot", "restore", source, "--data-dir", m.Dir, "--name", m.Name,
 				"--initial-cluster", m.Name+"="+m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)
 			start(t, restored, to)
 			data.check(t, restored)

@@ -88,7 +88,6 @@ func TestCredentialsAreRenewedAndRevoked(t *testing.T) {
 	if m.Stop(); !strings.Contains(m.Log(), "are valid again") {
 		t.Error("--force-new-cluster does not warn")
 	}
-	o.want("coordd recover --data-dir "+m.Dir+" --force", "valid again.*shop")
 }
 
 func TestCredentialsGrantNothingByAccident(t *testing.T) {
@@ -154,7 +153,6 @@ func TestCredentialsDuringAChangeOfTheSecret(t *testing.T) {
 	o.want("mv both secret && ! coordd credentials shop --out shop --secret-file first", "which --secret-file lacks")
 	o.store.Members[2].Stop()
 	o.await("coordd credentials shop --out shop", "m3 did not answer")
-	o.want("! coordd recover --data-dir "+o.store.Members[2].Dir, "^Error: the cluster")
 	o.want("coordd secret remove secret $(coordd secret list first) && coordd put /shop/k v --credentials shop", "OK")
 	o.want("! coordd get /shop/k --credentials old", "were issued with the secret")
 	o.want("! coordd get /shop/k --secret-file first", "secrets differ")

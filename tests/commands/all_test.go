@@ -73,7 +73,6 @@ var testedElsewhere = map[string]string{
 	"backup open":      "TestOpen... in tests/archive",
 	"rebuild":          "TestRebuild... in tests/archive",
 	"rejoin":           "TestRebuild... in tests/archive",
-	"recover":          "tests/recovery",
 	"remove-damaged":   "TestRemoveDamaged in cmd/coordd/ctl",
 	"snapshot convert": "tests/recovery",
 	"credentials":      "TestCredentials... in tests/clients",

@@ -58,7 +58,6 @@ func TestSecret(t *testing.T) {
 	t.Parallel()
 	for name, f := range map[string]func(*testing.T, machines){
 		"credentials": giveCredentials, "change": changeSecret, "leak": replaceSecret, "restore": restoreWithSecret,
-		"restore to a time": restoreToATime, "voters lost": loseAllVoters,
 		"move plain": movePlain, "move certificates": moveCertificates,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -154,16 +153,13 @@ func restoreWithSecret(t *testing.T, ms machines) {
 	m := ms[0]
 	member := ms.found("")
 	revoke := readPassage(t, secretPage, "Revoke leaked credentials").scripts(1)[0]
-	page := readPassage(t, restorePage, lowerLevel)
+	page := readPassage(t, restorePage, "Restore as with etcd")
 	secure := strings.NewReplacer("http:", "https:").Replace
 	m.do(readPassage(t, "docs/backup.md", "Save a snapshot now").code("coordd snapshot save") + withSecret)
 	m.do(readPassage(t, restorePage, "Restore a cluster").code("coordd snapshot verify"))
-	flags := readPassage(t, secretPage, "Start members").code("coordd --secret-file")
 	m.copyTo("backup.db", ms[1:]...)
-	for _, restore := range []string{
-		strings.Replace(page.code("coordd snapshot restore"), packageSettings, strings.Replace(flags, "coordd", "--", 1), 1),
-		secure(page.code("coordd snapshot restore backup.db --data-dir")),
-	} {
+	restore := secure(page.code("coordd snapshot restore backup.db --data-dir"))
+	for range 2 {
 		ms.kill()
 		for _, each := range ms {
 			each.do("rm -r data/member\n" + each.own(restore))

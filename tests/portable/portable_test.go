@@ -125,7 +125,6 @@ func TestOfflineCommands(t *testing.T) {
 		m.kill()
 	}
 	check("defrag", "--data-dir", m.dir)
-	check("recover", "--force", "--data-dir", m.dir)
 	must.OK(t, os.RemoveAll(m.dir))
 	check("snapshot", "restore", saved,
 		"--data-dir", m.dir,

@@ -112,13 +112,17 @@ func (d *drill) cutUpload(t *testing.T) {
 	must.Get(d.archived(t, durable))(t)
 }
 
-// cutRestore repeats backup restore only where the cut has interrupted it.
+// cutRestore repeats snapshot restore only where the cut has interrupted it.
 func (d *drill) cutRestore(t *testing.T) {
 	d.awaitArchived(t)
 	d.wipe(t)
 	d.use(t, d.initialCluster())
+	snapshot := filepath.Join(t.TempDir(), "archived.db")
+	if r := cluster.Run(t, limit, "backup", "restore", d.archive(), "--to-snapshot", snapshot); r.Code != 0 {
+		t.Fatalf("backup restore: %+v", r)
+	}
 	command := func(m *machine) []string {
-		return []string{"backup", "restore", d.archive(), "--name", m.Name, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.PeerURL, d.initialCluster()}
+		return []string{"snapshot", "restore", snapshot, "--name", m.Name, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.PeerURL, d.initialCluster()}
 	}
 	var succeeded sync.Map
 	finished := func(m *machine) bool { _, ok := succeeded.Load(m); return ok }

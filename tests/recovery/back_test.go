@@ -144,7 +144,7 @@ func TestRevisionsOfRestores(t *testing.T) {
 		m = next(created(t, "snapshot", "restore", snapshot), true)
 		m.Kill()
 	}
-	run(t, "recover", "--data-dir", m.Dir, "--force")
+	rebuild(t, m, "--force")
 	m.Restart(t)
 	must.Get(connect(t, next(m, true).ClientURL).MemberAddAsLearner(t.Context(), []string{cluster.NewMember(t, "never").PeerURL}))(t)
 	m.Kill()

@@ -43,6 +43,12 @@ func run(t *testing.T, args ...string) string {
 	return r.Stdout
 }
 
+// rebuild makes a cluster of one from the files of a stopped member.
+func rebuild(t *testing.T, m *cluster.Member, flags ...string) {
+	t.Helper()
+	run(t, slices.Concat([]string{"rebuild", "--yes", "--on", m.Name}, flags, []string{"--"}, m.Args())...)
+}
+
 // refused runs a command that must fail with an error that contains all texts.
 func refused(t *testing.T, texts []string, args ...string) {
 	t.Helper()

@@ -13,8 +13,8 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// Root recovers a member that runs as another user, who must be able to open the new files.
-func TestRecoverKeepsTheOwner(t *testing.T) {
+// Root rebuilds a member that runs as another user, who must be able to open the new files.
+func TestRebuildKeepsTheOwner(t *testing.T) {
 	t.Parallel()
 	const user = 4711
 	if err := os.Chown(t.TempDir(), user, user); err != nil && os.Getenv("COORDD_TEST_ROOT") != "required" {
@@ -24,7 +24,7 @@ func TestRecoverKeepsTheOwner(t *testing.T) {
 	m.Kill()
 	must.OK(t, filepath.WalkDir(m.Dir, func(path string, _ fs.DirEntry, _ error) error { return os.Chown(path, user, user) }))
 
-	run(t, "recover", "--data-dir", m.Dir, "--force")
+	rebuild(t, m, "--force")
 	must.OK(t, filepath.Walk(filepath.Join(m.Dir, "member"), func(path string, info fs.FileInfo, err error) error {
 		if err == nil && info.Sys().(*syscall.Stat_t).Uid != user {
 			t.Errorf("%s does not belong to the member's user", path)

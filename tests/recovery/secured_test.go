@@ -58,7 +58,7 @@ func (s secured) login(t *testing.T, m *cluster.Member, user string) *clientv3.C
 // another member join.
 func TestSecuredRecovery(t *testing.T) {
 	for name, repair := range map[string]func(t *testing.T, m *cluster.Member, backup string){
-		"recover": func(t *testing.T, m *cluster.Member, _ string) { run(t, "recover", "--data-dir", m.Dir) },
+		"rebuild": func(t *testing.T, m *cluster.Member, _ string) { rebuild(t, m) },
 		"force":   func(t *testing.T, m *cluster.Member, _ string) { m.Use(cluster.Program(t), "--force-new-cluster") },
 		"restore": func(t *testing.T, m *cluster.Member, backup string) {
 			m.Dir = t.TempDir()
@@ -73,8 +73,6 @@ func TestSecuredRecovery(t *testing.T) {
 			lease := must.Get(c.Grant(ctx, 1000))(t).ID
 			last := must.Get(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
 			backup := save(t, first, s.flags...)
-			first.Kill()
-			refused(t, []string{"cannot tell whether", "m2 at https://", "stop those members"}, "recover", "--data-dir", first.Dir)
 			s.Kill()
 			repair(t, first, backup)
 			first.Restart(t)

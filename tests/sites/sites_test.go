@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -164,26 +164,16 @@ func TestStandbySite(t *testing.T) {
 	lease := must.Get(c.Grant(ctx, 1000))(t).ID
 	last := must.Get(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
 
-	wantRefusal := func(reason string, args ...string) {
-		t.Helper()
-		if r := cluster.Run(t, limit, args...); r.Code == 0 || !strings.Contains(r.Stderr, reason) {
-			t.Fatalf("want %q, got %+v", reason, r)
-		}
-	}
-	wantRefusal("can have a quorum again", "recover", "--data-dir", second.Dir)
 	must.Get(c.Get(ctx, "k"))(t)
 	voter.Kill()
-	wantRefusal("stop b1 at "+first.PeerURL, "recover", "--data-dir", second.Dir)
+	rebuild := func(m *cluster.Member, flags ...string) []string {
+		return slices.Concat([]string{"rebuild", "--yes", "--on", m.Name}, flags, []string{"--"}, m.Args())
+	}
+	if r := cluster.Run(t, limit, rebuild(second)...); r.Code == 0 || !strings.Contains(r.Stderr, "b1") {
+		t.Fatalf("a rebuild beside a replica with newer data: %+v", r)
+	}
 	first.Stop()
-	mute := must.Get(net.Listen("tcp", strings.TrimPrefix(first.PeerURL, "http://")))(t) // like a replica that needs TLS
-	wantRefusal("may have newer data", "recover", "--data-dir", second.Dir)
-	must.Get(0, mute.Close())(t)
-	if out := run(t, "recover", "--data-dir", t.TempDir(), "--from", second.Dir); !strings.Contains(out, "may have newer data: b1") {
-		t.Errorf("no warning of the other replica in\n%s", out)
-	}
-	if out := run(t, "recover", "--data-dir", first.Dir, "--from", second.Dir); strings.Contains(out, "Warning") {
-		t.Error(out)
-	}
+	run(t, rebuild(first, "--from", second.Dir)...)
 	first.Restart(t) // with its old flags
 	got := must.Get(c.Get(ctx, "k"))(t)
 	if len(got.Kvs) != 1 || got.Kvs[0].Lease != int64(lease) || got.Header.Revision <= last {

@@ -49,9 +49,10 @@ func (a archive) run(t *testing.T, command string, flags ...string) error {
 // checkRestore kills the cluster, restores its newest state, and compares the keys with those of the load.
 func (a archive) checkRestore(t *testing.T, d *hosts.Deployment, load *hosts.Load) {
 	rev, want := load.Keys()
+	snapshot := filepath.Join(t.TempDir(), "archived.db")
 	// Uploads lag behind the writes.
 	cluster.Eventually(t, hosts.ResumeLimit, func() error {
-		return a.run(t, "restore", "--rev", fmt.Sprint(rev), "--data-dir", t.TempDir())
+		return a.run(t, "restore", "--rev", fmt.Sprint(rev), "--to-snapshot", snapshot)
 	})
 	d.Site.Cluster.Kill()
 	must.OK(t, a.run(t, "verify"))
@@ -59,7 +60,11 @@ func (a archive) checkRestore(t *testing.T, d *hosts.Deployment, load *hosts.Loa
 	m := cluster.NewMember(t, "restored", "--secret-file", d.SecretFile)
 	m.ClientURL = strings.Replace(m.ClientURL, "http:", "https:", 1)
 	m.PeerURL = strings.Replace(m.PeerURL, "http:", "https:", 1)
-	must.OK(t, a.run(t, "restore", append([]string{"--keep-revisions", "--"}, m.Args()...)...))
+	must.OK(t, a.run(t, "restore", "--to-snapshot", snapshot))
+	restore := append([]string{"snapshot", "restore", snapshot, "--keep-revisions", "--"}, m.Args()...)
+	if r := cluster.Run(t, 5*hosts.ResumeLimit, restore...); r.Code != 0 {
+		t.Fatalf("snapshot restore: %+v", r)
+	}
 	m.Restart(t)
 	c := must.Get(client.New([]string{m.ClientURL}, client.WithSecretFile(d.SecretFile)))(t)
 	defer c.Close()

@@ -54,7 +54,8 @@ func TestDoctorLaterClusterElsewhere(t *testing.T) {
 		l.settle()
 		l.stop("m2")
 		l.settle()
-		l.want("backup restore "+l.path("archive")+" --name m4 --initial-advertise-peer-urls http://m4:2380 --data-dir "+
+		l.want("backup restore "+l.path("archive")+" --to-snapshot "+l.path("archived.db"), 0)
+		l.want("snapshot restore "+l.path("archived.db")+" --name m4 --initial-advertise-peer-urls http://m4:2380 --data-dir "+
 			l.path("m4"), 0, "a cluster of one member")
 		l.found("m4")
 		l.settle()
@@ -131,7 +132,8 @@ func TestDoctorSplitBrainInArchive(t *testing.T) {
 		l.settle()
 		l.stop("m3")
 		l.settle()
-		l.want("backup restore "+l.path("archive")+" --name m4 --initial-advertise-peer-urls http://m4:2380 --data-dir "+
+		l.want("backup restore "+l.path("archive")+" --to-snapshot "+l.path("archived.db"), 0)
+		l.want("snapshot restore "+l.path("archived.db")+" --name m4 --initial-advertise-peer-urls http://m4:2380 --data-dir "+
 			l.path("m4"), 0)
 		l.found("m4")
 		l.settle()

@@ -100,7 +100,7 @@ func (l *lab) recoverFirst() {
 	l.found("m1", "m2", "m3")
 	l.write(1, 1, time.Second)
 	l.stop("m1", "m2", "m3")
-	l.want("recover --force --data-dir "+l.path("m1"), 0)
+	l.want("rebuild --force --yes --on m1 --voters 1 --data-dir "+l.path("m1"), 0)
 	l.start("m1")
 	l.settle()
 }

@@ -20,7 +20,7 @@ import (
 // otherCommands are not about keys or locks, and need no row.
 var otherCommands = strings.Fields(`
 	abort-takeover alarm auth backup bench check console credentials defrag doctor downgrade endpoint hashkv import
-	member migrate move-leader overrule quota rebuild recover rejoin remove-damaged role secret snapshot status tenant top user`)
+	member migrate move-leader overrule quota rebuild rejoin remove-damaged role secret snapshot status tenant top user`)
 
 // TestMatrixIsComplete names the packages, methods and commands that the source of the matrix does not use.
 func TestMatrixIsComplete(t *testing.T) {

@@ -70,7 +70,7 @@ func (l *lab) populate() {
 // uncounted has the commands without a row in TestRoundTrips.
 var uncounted = slices.Concat(
 	// They use only files, or ask only members.
-	strings.Fields(`abort-takeover backup hashkv import migrate overrule rebuild recover rejoin remove-damaged secret
+	strings.Fields(`abort-takeover backup hashkv import migrate overrule rebuild rejoin remove-damaged secret
 		downgrade member move-leader snapshot`),
 	// They run until they are interrupted, or for a given time.
 	strings.Fields(`bench check console elect make-mirror top watch`),

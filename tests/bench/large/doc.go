@@ -3,7 +3,7 @@
 //
 //	go test ./bench/large -bench Maintenance -benchtime 1x -mb 8000
 //
-// A second benchmark compares the command rebuild with backup restore, without a load.
+// A second benchmark measures the command rebuild, without a load.
 //
 //	go test ./bench/large -bench Rebuild -benchtime 1x -mb 2000 -value 10000
 //

@@ -27,12 +27,12 @@ func TestRestoreTakesSettings(t *testing.T) {
 		"f":                                    "default.etcd  default=http://localhost:2380",
 		"-- f":                                 "default.etcd  default=http://localhost:2380",
 		"f --from-env":                         "env  default=http://localhost:2380",
-		"f -- --join 10.0.0.1:2380 --expect 1": "env  join",
+		"f -- --join 10.0.0.1:2380 --expect 1": "run `coordd rebuild --use FILE`",
 		"f --env-file unit":                    "name no data directory",
-		"f --env-file unit --data-dir d":       "d  join",
+		"f --env-file unit --data-dir d":       "run `coordd rebuild --use FILE`",
 		"f --env-file empty --data-dir d":      "neither a data directory nor other members",
 		"f --env-file listed --name a":         "d w " + list,
-		"f --config-file joins":                "do not determine the initial members",
+		"f --config-file joins":                "do not list the initial members",
 		"f --config-file replica":              "settings of a read replica",
 		"f --config-file=":                     "is empty",
 	} {
@@ -44,9 +44,7 @@ func TestRestoreTakesSettings(t *testing.T) {
 		got := ""
 		if err == nil {
 			r, failed := to.restoring(cmd, own)
-			if err = failed; r.Join {
-				r.Cluster = "join"
-			}
+			err = failed
 			got = r.Dir.Root + " " + r.Dir.WAL + " " + r.Cluster
 		}
 		if err == nil && got != want || err != nil && !strings.Contains(err.Error(), want) {
@@ -64,7 +62,7 @@ func TestVariablesOfTheMemberReachItsArchive(t *testing.T) {
 	cmd := new(cobra.Command)
 	to.register(cmd.Flags())
 	must.OK(t, cmd.ParseFlags([]string{"--env-file=env"}))
-	_, url, err := restoreSource(cmd, nil, &to.settings, &from)
+	url, err := restoreSource(cmd, nil, &to.settings, &from)
 	must.OK(t, err)
 	if _, err := from.open(cmd, url); err == nil || !strings.Contains(err.Error(), "of-the-member") {
 		t.Errorf("got %v, want an error about the member's CA file", err)
