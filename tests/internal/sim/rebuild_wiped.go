@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/coordd/coordd/server"
@@ -21,7 +22,7 @@ type backupKind struct {
 	archive, snapshots, restores bool
 }
 
-// backupKinds has snapshots alone twice, because no other source shows which of their clusters is the latest.
+// backupKinds has snapshots alone most often, because no other source shows which of their clusters is the latest.
 var backupKinds = []backupKind{
 	{name: "an archive", join: true, archive: true},
 	{name: "an archive", archive: true},
@@ -31,6 +32,8 @@ var backupKinds = []backupKind{
 	{name: "both", archive: true, snapshots: true},
 	{name: "an archive, with --backup-restore", join: true, archive: true, restores: true},
 	{name: "both, with --backup-restore", join: true, archive: true, snapshots: true, restores: true},
+	{name: "snapshots", join: true, snapshots: true},
+	{name: "snapshots", snapshots: true},
 }
 
 // maxRebuilds is the largest number of rebuilds before the loss of all disks.
@@ -40,10 +43,14 @@ const maxRebuilds = 3
 type wiper struct {
 	*rebuilder
 	kind backupKind
+	// abandoned is the machine on which the operator has last given up a rebuilt cluster, or nil.
+	abandoned *station
 }
 
 // Wiped runs the drill of wiped members for a seed. It must be called in a testing/synctest bubble.
 func Wiped(seed uint64, dir string) *Result {
+	// In 2000, the revision clock would stand still, whatever the clocks of the machines say.
+	skipToPresent()
 	kind := backupKinds[seed%uint64(len(backupKinds))]
 	rebuilds := seed / uint64(len(backupKinds)) % (maxRebuilds + 1)
 	story := fmt.Sprintf("beside %s, after %d rebuilds", kind.name, rebuilds)
@@ -53,7 +60,7 @@ func Wiped(seed uint64, dir string) *Result {
 			return
 		}
 		for range rebuilds {
-			u.goThrough([]func(){u.loseMost, u.abandonRebuild, u.returnToSnapshot}[u.rng.IntN(3)])
+			u.goThrough([]func(){u.loseMost, u.abandonRebuild, u.abandonRebuild, u.returnToSnapshot}[u.rng.IntN(4)])
 		}
 		u.goThrough(func() { u.loseDisksOf(u.stations) })
 	})
@@ -83,7 +90,7 @@ func newWiper(r *rebuilder, kind backupKind) *wiper {
 			cfg.Backup.Keep = 3
 		}
 	}
-	return &wiper{r, kind}
+	return &wiper{rebuilder: r, kind: kind}
 }
 
 // goThrough plays one event, after which all machines must form one cluster again.
@@ -140,6 +147,9 @@ func (u *wiper) loseDisksOf(lost []*station) {
 		u.wipe(s)
 	}
 	keeper := lost[u.rng.IntN(len(lost))]
+	if slices.Contains(lost, u.abandoned) && !u.oneIn(4) {
+		keeper = u.abandoned
+	}
 	if u.kind.snapshots && u.oneIn(3) {
 		u.loseOtherBackups(keeper)
 	}
@@ -246,14 +256,17 @@ func (u *wiper) abandonRebuild() {
 	u.split = true
 	majority, minority := u.divide()
 	s := minority[0]
+	u.abandoned = s
 	u.isolate(s.member)
 	u.shutDown(s)
+	u.drawClock(s.host)
 	if u.expect(u.rebuild(rebuildFlags{noBackups: true}, s), "done"); !u.startRebuilt(s) {
 		return
 	}
 	u.saveScheduled(s)
 	u.saveScheduled(majority...)
 	u.shutDown(s)
+	u.drawClock(s.host)
 	u.mend()
 	if u.prepare(majority[0], s) {
 		u.preferTimeline(majority[0])
