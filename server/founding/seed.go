@@ -30,7 +30,7 @@ type seed struct {
 // unread is the seed of a member whose first call of Config.Seed has not returned.
 var unread = seed{doubt: "reads the archive"}
 
-// restored reports whether a seed names data that an operator has restored. s may be nil.
+// restored reports whether a seed names data that release 0.9.0 or an earlier one has restored. s may be nil.
 func (s *seed) restored() bool { return s != nil && strings.HasPrefix(s.name, restored.SeedPrefix) }
 
 // String describes what a member sees.

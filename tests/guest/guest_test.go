@@ -55,10 +55,9 @@ func restore(t *testing.T, m *machine) {
 	rebuild := strings.TrimSpace(manual(t, "recovery.md", "coordd rebuild --use backup.db")) + " --yes --on $(uname -n)\n"
 	m.run(t, steps+stop+rebuild+start+serves+"coordd get k", "k\nold")
 
-	// Scripts for earlier releases use the lower-level command.
+	// Scripts for etcd restore into an empty directory.
 	steps = "coordd snapshot save backup.db; coordd put k mistake\n" + stop + "rm -r /var/lib/coordd/member*\n"
-	steps += manual(t, "recovery.md",
-		"coordd snapshot restore backup.db --env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd")
+	steps += "coordd snapshot restore backup.db --env-file /etc/coordd/coordd.env --data-dir /var/lib/coordd\n"
 	steps += "chown -R coordd:coordd /var/lib/coordd\n" + start
 	m.run(t, steps+serves+"coordd get k", "k\nold")
 	m.run(t, "echo COORDD_BACKUP_DIR=/srv/backups >>/etc/coordd/coordd.env; systemctl restart coordd\n"+

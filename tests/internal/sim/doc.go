@@ -172,7 +172,7 @@
 //     name nobody, and the voter of the highest priority leads again.
 //
 // An eighth drill, [Innocent], is the counterpart of the careless operators. Its operator draws only operations that
-// the manual allows, over three generations of production: restore, recover, add replicas, replace and move members,
+// the manual allows, over three generations of production: restore, rebuild, add replicas, replace and move members,
 // restart all, run restore drills, and refresh staging. Drills and unrelated clusters take freed addresses and the same
 // names. After each step, every member of every cluster serves, none is quarantined, and none has the alarm SPLIT.
 // In the

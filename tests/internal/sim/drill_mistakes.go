@@ -32,7 +32,7 @@ var mistakes = []struct {
 	{"all members are cloned", func(d *drill) { d.clones(d.all()...) }},
 	{"a member starts without its WAL directory", (*drill).lostWAL},
 	{"addresses change", (*drill).newAddresses},
-	{"the others return after a rebuild", func(d *drill) { d.succeed(d.byRecover) }},
+	{"the others return after a rebuild", func(d *drill) { d.succeed(d.byRebuild) }},
 	{"the others return after a restore", func(d *drill) { d.succeed(d.byRestore) }},
 	{"the others return after --force-new-cluster", func(d *drill) { d.succeed(d.byForce) }},
 	{"members change while a disk hangs", (*drill).hangingDisk},
@@ -210,8 +210,8 @@ func (d *drill) succeed(by func(*member)) {
 
 func (d *drill) backup() string { return filepath.Join(d.dir, "backup.db") }
 
-// byRecover rebuilds a cluster of one from the files of a member. It reaches nobody, and overrides all refusals.
-func (d *drill) byRecover(m *member) {
+// byRebuild rebuilds a cluster of one from the files of a member. It reaches nobody, and overrides all refusals.
+func (d *drill) byRebuild(m *member) {
 	d.must(m.moveDisk(m.mem, vfs.OS()))
 	_, err := rebuild.Rebuild(context.Background(), rebuild.Machine{
 		Dir:      datadir.Dir{Root: m.dataDir(m.lives), WAL: m.walDir()},

@@ -195,7 +195,7 @@ func (u *innocent) recoverOne(x *installation) {
 	}
 	u.halt(x.hosts...)
 	u.succeed(x, origin)
-	u.byRecover(survivor.member)
+	u.byRebuild(survivor.member)
 	x.hosts = []*host{survivor} // it keeps its settings
 	u.boot(survivor.member)
 	for _, old := range lost {
