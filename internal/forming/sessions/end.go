@@ -77,7 +77,10 @@ func EndInPlace(m *apply.Machine) (Report, error) {
 	if err := end(ctx, m, sessions, &r); err != nil {
 		return r, err
 	}
-	m.Publish()
+	// The former keys must not count against the quotas of their prefixes.
+	if err := raiseTo(m, m.KV.Revision()+1); err != nil {
+		return r, err
+	}
 	return r, m.Commit(true)
 }
 

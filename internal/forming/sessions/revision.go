@@ -41,12 +41,17 @@ func raise(m *apply.Machine, o Options) (found int64, err error) {
 	if !o.Now.IsZero() {
 		raised = apply.FirstRevision(m.Members.Level(), found, o.Now)
 	}
-	if err := m.KV.Raise(raised); err != nil {
-		return 0, err
+	return found, raiseTo(m, raised)
+}
+
+// raiseTo raises the revision, and compacts all earlier ones.
+func raiseTo(m *apply.Machine, revision int64) error {
+	if err := m.KV.Raise(revision); err != nil {
+		return err
 	}
-	m.Quotas.Compacted(raised)
+	m.Quotas.Compacted(revision)
 	m.Publish()
-	return found, nil
+	return nil
 }
 
 // record stores the revision that End has found.
