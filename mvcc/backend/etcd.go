@@ -19,9 +19,15 @@ func CheckStorageVersion(version string) error {
 		"the data have the storage version %q, and this release of coordd reads those of etcd 3.5 to 3.7", version)
 }
 
-// WrittenByEtcd reports whether the file had no valid checksum of coordd when it was opened. The files of release 0.1
+// WrittenByEtcd reports whether a file that is open for reading has no valid checksum of coordd. The files of release 0.1
 // have none either, and nothing else tells them from those of etcd.
-func (b *Backend) WrittenByEtcd() bool { return !b.opened.hasSum }
+func (b *Backend) WrittenByEtcd() bool {
+	_, summed := sumIn(func(key string) []byte {
+		value, _ := b.Get(BucketMeta, []byte(key))
+		return value
+	})
+	return !summed
+}
 
 // FromEtcd prepares a closed copy of a data file of etcd for writing. Unlike [Options.Adopt], it keeps the
 // position.
