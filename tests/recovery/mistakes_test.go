@@ -21,7 +21,7 @@ func TestUnreadableFiles(t *testing.T) {
 		path, away := filepath.Join(m.Dir, part), filepath.Join(t.TempDir(), "away")
 		must.Get(0, errors.Join(os.Rename(path, away), os.Symlink(path, path)))(t)
 		commands := [][]string{
-			{"rebuild", "--data-dir", m.Dir, "--force", "--yes", "--on", m.Name},
+			{"rebuild", "--data-dir", m.Dir, "--force", "--yes", "--on", m.Name, "--name", m.Name},
 			{"doctor", "--data-dir", m.Dir},
 			{"check", "data", m.Dir},
 			{"snapshot", "convert", m.Dir, filepath.Join(t.TempDir(), "etcd.db"), "--for-etcd=3.6"},

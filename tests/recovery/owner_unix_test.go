@@ -21,6 +21,7 @@ func TestRebuildKeepsTheOwner(t *testing.T) {
 		t.Skip("this test needs root:", err)
 	}
 	m := cluster.New(t, 1).Members[0]
+	run(t, "put", "k", "v", "--endpoints", m.ClientURL)
 	m.Kill()
 	must.OK(t, filepath.WalkDir(m.Dir, func(path string, _ fs.DirEntry, _ error) error { return os.Chown(path, user, user) }))
 
