@@ -10,8 +10,9 @@
 // With each bug, the test runs the simulation until a seed fails or hangs. If the simulation
 // does not find the bug in its first seeds, a test of the mutated package may find it, if that test
 // passes without the bug. That does not count for the bugs of drillMutations. For those of
-// wholeMutations, the test runs only the seeds of tests/whole, and for those of rebuildMutations and
-// orderMutations only their drill. The bugs of rareGuardMutations go to the tests of their packages first.
+// wholeMutations, the test runs only the seeds of tests/whole, and for those of rebuildMutations,
+// orderMutations and wipedMutations only their drills. The bugs of rareGuardMutations go to the tests of their
+// packages first.
 //
 //	make mutations              run all mutations
 //	make mutations ONLY=fsync   run mutations whose names match the pattern

@@ -16,7 +16,7 @@ type Mutation struct {
 // Mutations returns the list of deliberate bugs. With each of them the product compiles, and works
 // as long as there are no faults.
 func Mutations() []Mutation {
-	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), promiseMutations(), userMutations(), ownerMutations(), memberMutations(), integrityMutations(), freelistMutations(), onceMutations(), ttlMutations(), expiryMutations(), timeMutations(), quotaMutations(), siteMutations(), periodMutations(), shardMutations(), removalMutations(), timelineMutations(), floorMutations(), movedMutations(), retentionMutations(), drillMutations(), rebuildMutations(), orderMutations(), rareGuardMutations(), wholeMutations())
+	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), promiseMutations(), userMutations(), ownerMutations(), memberMutations(), integrityMutations(), freelistMutations(), onceMutations(), ttlMutations(), expiryMutations(), timeMutations(), quotaMutations(), siteMutations(), periodMutations(), shardMutations(), removalMutations(), timelineMutations(), floorMutations(), movedMutations(), retentionMutations(), drillMutations(), rebuildMutations(), orderMutations(), wipedMutations(), rareGuardMutations(), wholeMutations())
 }
 
 // storageMutations returns bugs between the acknowledgement of a write and the disk.

@@ -35,7 +35,7 @@ func TestCaught(t *testing.T) {
 	must.OK(t, copyModule(switched), copyModule(plain))
 	withoutSwitch := addSwitches(t, switched, Mutations()) // all, so that runs with other patterns share the build
 	selected := slices.DeleteFunc(Mutations(), func(m Mutation) bool { return !pattern.MatchString(m.Name) })
-	for _, s := range []suite{simulation, drills, rebuilds, orders, whole} {
+	for _, s := range []suite{simulation, drills, rebuilds, orders, wiped, whole} {
 		if slices.ContainsFunc(selected, func(m Mutation) bool { return m.suite() == s }) {
 			s.build(t, switched)
 			if failed, r := s.run(switched, 1, checkedSeeds); failed {
@@ -175,6 +175,7 @@ const (
 	drills     suite = "drills"
 	rebuilds   suite = "drill of rebuild"
 	orders     suite = "drill of orders"
+	wiped      suite = "drills of wiped members and clones"
 	whole      suite = "whole members"
 )
 
@@ -187,6 +188,8 @@ func (m Mutation) suite() suite {
 		return rebuilds
 	case slices.Contains(orderMutations(), m):
 		return orders
+	case slices.Contains(wipedMutations(), m):
+		return wiped
 	case slices.Contains(wholeMutations(), m):
 		return whole
 	}
@@ -207,7 +210,7 @@ func (s suite) flags(first, n int) []string {
 	if s != whole {
 		prefix, flags = "-sim.", append(flags, "-sim.shrink", "0", fmt.Sprintf("-sim.drill=%t", s == drills))
 	}
-	if drill := map[suite]string{rebuilds: "rebuild", orders: "orders"}[s]; drill != "" {
+	if drill := map[suite]string{rebuilds: "rebuild", orders: "orders", wiped: "wiped|clones"}[s]; drill != "" {
 		flags = append(flags, "-sim.only", drill)
 	}
 	return append(flags, prefix+"seed", fmt.Sprint(first), prefix+"n", fmt.Sprint(n),
@@ -314,7 +317,7 @@ func table(rows []row) string {
 		fmt.Fprintln(&b, r)
 		caught[r.by]++
 	}
-	caught[string(drills)] += caught[string(rebuilds)] + caught[string(orders)]
+	caught[string(drills)] += caught[string(rebuilds)] + caught[string(orders)] + caught[string(wiped)]
 	bySeeds := caught[string(simulation)] + caught[string(drills)] + caught[string(whole)]
 	fmt.Fprintf(&b, "\n%d bugs: %d caught by the simulation, %d by its drills, %d by whole members, "+
 		"%d by tests of their packages, and %d not caught\n", len(rows), caught[string(simulation)],

@@ -1,0 +1,34 @@
+package mutation
+
+// wipedMutations returns bugs by which a cluster begins empty beside a backup, or loses a visible write without a
+// person's choice. The drills of wiped members and of clones must find each of them.
+func wipedMutations() []Mutation {
+	const backups, seed = "server/internal/cluster/boot/backups.go", "server/internal/cluster/boot/seed.go"
+	const splitbrain = "internal/forming/splitbrain/"
+	return []Mutation{
+		{"drill-empty-beside-an-archive", backups,
+			"case !empty:",
+			"case false && !empty:"},
+		{"drill-empty-beside-snapshots", backups,
+			"case len(saved) > 0:",
+			"case len(saved) < 0:"},
+		{"drill-empty-while-the-bucket-is-down", backups,
+			"return unreadable(\"--backup-url\", err)",
+			"return \"\""},
+		{"drill-empty-despite-the-backups-of-a-peer", backups,
+			"case a.Value.objection != \"\":",
+			"case false:"},
+		{"drill-empty-restore-beside-snapshots", seed,
+			"c.backups.objectionOfDir(ctx); objection != \"\" {",
+			"c.backups.objectionOfDir(ctx); false {"},
+		{"drill-loss-restore-ignores-a-later-snapshot", seed,
+			"return end.String(), c.laterSnapshot(ctx)",
+			"return end.String(), nil"},
+		{"drill-loss-clone-votes-at-once", splitbrain + "detector.go",
+			"det.seat.held.Store(o.Fresh)",
+			"det.seat.held.Store(true)"},
+		{"drill-loss-clone-trusts-the-shortest-log", splitbrain + "moved.go",
+			" != nil && mark.before(end) {",
+			" != nil && (mark.index == 0 || end.before(mark)) {"},
+	}
+}
