@@ -39,8 +39,8 @@
 // Each founder also builds its own data, and ends their sessions. So the proposer adds its time to the seed, if all
 // founders have the same rules for that. A release without these rules refuses such a seed.
 //
-// The seed may also name data that an operator has restored on each machine. Such a member never joins a running
-// cluster, because it would lose these data.
+// The seed may also name data that release 0.9.0 or an earlier one has restored on each machine. Such a member never
+// joins a running cluster, because it would lose these data.
 //
 // # Callers
 //
