@@ -123,6 +123,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		HangingDisk:          h.Disk,
 		Damage:               h.Damage,
 		Repairing:            h.Diverged,
+		Moved:                n.admitter.Detector.Moved(),
 		OriginalUrl:          n.admitter.Detector.Original(),
 		Copies:               n.admitter.Detector.Copies(),
 		FullDisk:             n.space.Reserve.Shortage(),

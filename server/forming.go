@@ -40,8 +40,8 @@ func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
 
 // Found answers a member without data that looks for a cluster.
 func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-	// This member's cluster may have been bootstrapped just before the invitation.
-	if urls, err := member.ParsePeerURLs(q.GetInviterUrls()); err == nil && s.n.Revision() <= 1 {
+	// This member's cluster may have been bootstrapped just before the call.
+	if urls, err := member.ParsePeerURLs(q.GetCallerUrls()); err == nil && s.n.Revision() <= 1 {
 		s.n.admitter.Detector.Called(urls, false, false)
 	}
 	if s.n.admitter.QuarantineReason() != "" { // the caller may join the other cluster, but must not found a third
@@ -59,8 +59,8 @@ func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.F
 		for _, m := range info.Members {
 			r.ServedUrls = append(r.ServedUrls, m.PeerURLs...)
 		}
-		// A waiting voter may ask before its invitation arrives, and must not conclude that the cluster has given it up.
-		r.ServedUrls = append(r.ServedUrls, s.n.invitedVoters()...)
+		// A waiting voter may ask before it is called, and must not conclude that the cluster has given it up.
+		r.ServedUrls = append(r.ServedUrls, s.n.missingVoters()...)
 	}
 	return r, nil
 }
@@ -140,7 +140,7 @@ func (n *Node) rebuildAwaits(ctx context.Context, info *peerpb.InfoResponse, url
 	if !n.describeRebuild().GetUnfinished() || len(n.admitter.Advertised()) == 0 {
 		return false
 	}
-	listed := n.listed(ctx).addresses
+	listed := n.listed(ctx)
 	return !slices.ContainsFunc(urls, func(url string) bool { return listed[url] == ask.Address{} })
 }
 

@@ -59,8 +59,7 @@ func (n *Node) loops() []loop {
 		{"format-level", n.versions.RunLevels},
 		{"health", n.monitor.Run},
 		{"replica-lag", n.probeLag},
-		{"invite-missing-voters", n.inviteMissingVoters},
-		{"invite-to-replica", n.inviteToReplica},
+		{"call-missing-voters", n.callMissingVoters},
 
 		// Maintenance.
 		{"compare-changes", n.checker.Run},

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/raftnode"
@@ -100,6 +101,14 @@ func (m *Members) MemberAddReplica(ctx context.Context, peerURLs []string) (*rpc
 
 // MemberRemove removes a member, see [membership.Changes.Remove].
 func (m *Members) MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member, error) {
+	if id == restored.EndID {
+		return m.changes.FinishRebuild(ctx)
+	}
+	if m.shrinksRebuilt(id) {
+		if _, err := m.changes.FinishRebuild(ctx); err != nil {
+			return nil, err
+		}
+	}
 	members, err := m.changes.Remove(ctx, id)
 	if errors.Is(err, errs.ErrStopped) && id == m.changes.ID && m.splitBrain.Removed() {
 		// The leader has closed its connection before this member has learned that the change is committed.
@@ -107,6 +116,14 @@ func (m *Members) MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member,
 		members = slices.DeleteFunc(members, func(x *rpcpb.Member) bool { return x.ID == id })
 	}
 	return members, err
+}
+
+// shrinksRebuilt reports whether id is a voter of a cluster whose rebuild is finished, which it has yet to record.
+func (m *Members) shrinksRebuilt(id uint64) bool {
+	info, leaving := m.splitBrain.Info(), m.changes.Get(id)
+	rebuild := info.Predecessor.GetRebuild()
+	finished := rebuild != nil && !restored.Unfinished(info, rebuild)
+	return finished && !restored.Ended(info) && leaving != nil && leaving.Voter()
 }
 
 // ExpectRemoval makes the removal of this member an orderly end, without an error.

@@ -46,6 +46,9 @@ func TestCloneDoesNotVoteForItsOriginal(t *testing.T) {
 			c.start(k)
 			c.electsNobody(1)
 		}
+		if advice := c.finds(c.nodes[1], "no-leader", true).Next; !strings.Contains(advice[0].Text, "coordd overrule") {
+			t.Errorf("doctor advises %+v", advice)
+		}
 		c.start(0) // all voters answer
 		c.has(1, "paid")
 		c.has(k, "paid")

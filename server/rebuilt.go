@@ -22,7 +22,7 @@ func (n *Node) describeRebuild() *coorddpb.Rebuild {
 		r.ExpectedVoters = min(r.ExpectedVoters, uint32(n.cfg.Expect))
 	}
 	voters := slices.DeleteFunc(slices.Clone(peerInfo.Members), (*rpcpb.Member).GetIsLearner)
-	r.Unfinished = restored.JoinedVoters(peerInfo) < r.ExpectedVoters
+	r.Unfinished = restored.Unfinished(peerInfo, r)
 	for _, old := range r.Voters {
 		joined := slices.ContainsFunc(voters, func(m *rpcpb.Member) bool {
 			// All members may have the default name.

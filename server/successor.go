@@ -4,7 +4,6 @@ package server
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
@@ -24,132 +24,69 @@ import (
 // reported.
 const silentReplicaReported = 24 * time.Hour
 
-// inviteMissingVoters invites the voters that an unfinished rebuild still lacks. If the cluster had grown, their
-// settings may list only each other, and they would bootstrap an empty cluster. It ends when the rebuild is finished,
-// also by the command member remove --missing, or when it is too old, see [restored.Invited].
-func (n *Node) inviteMissingVoters(ctx context.Context) error {
-	if !n.awaitInviting(ctx) {
+// callMissingVoters tells members without data at the addresses of missing voters that this cluster waits for them.
+// Their settings may list only each other, and they would bootstrap a second cluster. They do not join because of a
+// call, since the address may belong to a stranger by now.
+func (n *Node) callMissingVoters(ctx context.Context) error {
+	select {
+	case <-n.members.Ready():
+	case <-ctx.Done():
 		return nil
 	}
-	for ctx.Err() == nil {
-		missing := map[string]ask.Address{}
-		for _, url := range n.invitedVoters() {
-			missing[url] = ask.Address{URL: url}
+	for missing := n.missingVoters(); len(missing) > 0 && ctx.Err() == nil; missing = n.missingVoters() {
+		call := &peerpb.FoundRequest{CallerUrls: n.admitter.Advertised(), CallerClientUrls: n.admitter.ClientURLs()}
+		ask.All(ctx, 2*n.cfg.electionTimeout(), missing, func(ctx context.Context, url string) (_ struct{}, err error) {
+			// Initial members listen for only a few ticks before they bootstrap.
+			for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) {
+				_, _ = n.cfg.network.Found(ctx, ask.Address{URL: url}, call) // usually nothing runs there
+			}
+			return struct{}{}, nil
+		})
+	}
+	if ctx.Err() == nil && n.callsAsReplica() {
+		if err := splitbrain.EndCalls(n.cfg.FS, n.cfg.dir().Member()); err != nil {
+			n.lg.Warn("cannot store that the former voters have joined, so the next start may contact them", zap.Error(err))
 		}
-		if len(missing) == 0 {
-			break
-		}
-		n.invite(ctx, missing)
 	}
 	return nil
 }
 
-// invitedVoters returns the peer URLs of the missing voters that this member claims for its cluster.
-func (n *Node) invitedVoters() []string {
-	return restored.Invited(n.describeRebuild(), n.admitter.Advertised(), time.Now())
-}
-
-// inviteToReplica invites the addresses of the predecessor and those in the settings, if the cluster has begun on this
-// member, in the place of a replica. The others do not know that address. It ends when they can find this cluster at
-// the addresses in the settings, and stores that end, because the old addresses may later belong to strangers.
-func (n *Node) inviteToReplica(ctx context.Context) error {
-	if !splitbrain.Inviting(n.cfg.FS, n.cfg.dir().Member()) || !n.awaitInviting(ctx) {
-		return nil
-	}
-	self := n.admitter.Advertised()
-	predecessor := n.admitter.Detector.Info().Predecessor
-	if !splitbrain.ReplacesReplica(predecessor, self) {
-		return nil
-	}
-	former := map[string]ask.Address{}
-	for _, m := range predecessor.GetMembers() {
-		for _, url := range m.PeerURLs {
-			former[url] = ask.Address{URL: url}
-		}
-	}
-	joins := len(n.cfg.Join) > 0
-	for {
-		listed := n.listed(ctx)
-		listsNoOther := !joins && len(listed.addresses) <= 1
-		if ctx.Err() != nil || listsNoOther {
-			return nil // the next start decides again
-		}
-		all := maps.Clone(former)
-		maps.Copy(all, listed.addresses)
-		// An operator who puts this member into Config.Join ends the invitations.
-		_, listsSelf := listed.addresses[self[0]]
-		if joins && listsSelf || n.holdsMost(listed, nil) || n.holdsMost(listed, n.invite(ctx, all)) {
-			n.endInvitations()
-			return nil
-		}
-	}
-}
-
-// holdsMost reports whether most of the listed addresses belong to this cluster. answered has the names of those that
-// have answered for it, which also shows members that the settings know by another name.
-func (n *Node) holdsMost(listed listedAddresses, answered []string) bool {
-	members := n.data.Members().Members()
-	ours := 0
-	for name, address := range listed.addresses {
-		startedThere := func(m *member.Member) bool { return m.Started() && slices.Contains(m.PeerURLs, address.URL) }
-		if slices.ContainsFunc(members, startedThere) || slices.Contains(answered, name) {
-			ours++
-		}
-	}
-	return 2*ours > len(listed.addresses)+listed.unresolved
-}
-
-// endInvitations stores the end of [Node.inviteToReplica].
-func (n *Node) endInvitations() {
-	if err := splitbrain.EndInvitations(n.cfg.FS, n.cfg.dir().Member()); err != nil {
-		n.lg.Warn("cannot store the end of this member's invitations, so its next start may resume them", zap.Error(err))
-		return
-	}
-	n.lg.Info("this member no longer invites the former voters")
-}
-
-// awaitInviting waits until this member is ready, and reports whether it can invite others.
-func (n *Node) awaitInviting(ctx context.Context) bool {
-	select {
-	case <-n.members.Ready():
-		return len(n.admitter.Advertised()) > 0
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// invite asks members without data at the given addresses to join this cluster instead of bootstrapping another one. It
-// does so for two election timeouts, and returns the names of the addresses that belong to this cluster.
-func (n *Node) invite(ctx context.Context, to map[string]ask.Address) (ours []string) {
-	invitation := &peerpb.FoundRequest{InviterUrls: n.admitter.Advertised()}
-	repeat := func(ctx context.Context, name string) (joined bool, err error) {
-		// Initial members listen for only a few ticks before they bootstrap.
-		for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) {
-			answer, _ := n.cfg.network.Found(ctx, to[name], invitation)
-			// After --force-new-cluster, the old members still answer with this cluster's id.
-			if answer.GetClusterId() == n.clusterID && n.members.Get(answer.GetMember().GetId()) != nil {
-				<-ctx.Done()
-				return true, nil
+// missingVoters returns the peer URLs of the former voters that this member claims for its cluster.
+//
+// Only a member at the address of a former one claims any. Staging runs at other addresses, but lists the voters of
+// production as missing if it was rebuilt from their directory without --as-copy.
+func (n *Node) missingVoters() (urls []string) {
+	info, rebuild := n.admitter.Detector.Info(), n.describeRebuild()
+	isSelf := func(v *coorddpb.FormerVoter) bool { return splitbrain.SharesHost(v.PeerUrls, info.PeerUrls...) }
+	switch {
+	case restored.Ended(info):
+	case n.callsAsReplica():
+		// The former voters do not know this member, so it calls them even if others have taken their places.
+		for _, m := range info.Predecessor.GetMembers() {
+			joined := func(now *rpcpb.Member) bool {
+				return splitbrain.SharesHost(now.PeerURLs, m.PeerURLs...) && now.Name != ""
+			}
+			if !m.IsLearner && !slices.ContainsFunc(info.Members, joined) {
+				urls = append(urls, m.PeerURLs...)
 			}
 		}
-		return false, nil
-	}
-	for _, a := range ask.All(ctx, 2*n.cfg.electionTimeout(), slices.Collect(maps.Keys(to)), repeat) {
-		if a.Value {
-			ours = append(ours, a.To)
+	case slices.ContainsFunc(rebuild.GetVoters(), isSelf):
+		for _, v := range rebuild.Missing {
+			urls = append(urls, v.PeerUrls...)
 		}
 	}
-	return ours
+	return urls
 }
 
-// listedAddresses are the addresses of members in the settings.
-type listedAddresses struct {
-	addresses  map[string]ask.Address // by their readable names
-	unresolved int                    // the number of DNS names without an address
+// callsAsReplica reports whether the cluster has begun on this member, in the place of a read replica, and the former
+// voters may still be missing.
+func (n *Node) callsAsReplica() bool {
+	info := n.admitter.Detector.Info()
+	return splitbrain.ReplacesReplica(info.Predecessor, info.PeerUrls) && splitbrain.Calling(n.cfg.FS, n.cfg.dir().Member())
 }
 
-// listed returns the addresses in Config.Join, or else those in Config.InitialCluster.
-func (n *Node) listed(ctx context.Context) listedAddresses {
+// listed returns the addresses in Config.Join, or else those in Config.InitialCluster, by their readable names.
+func (n *Node) listed(ctx context.Context) map[string]ask.Address {
 	join := n.cfg.Join
 	// An invalid list has no members.
 	if initial, _ := member.ParseInitialCluster(n.cfg.InitialCluster, n.cfg.ClusterToken); len(join) == 0 {
@@ -157,20 +94,12 @@ func (n *Node) listed(ctx context.Context) listedAddresses {
 			join = append(join, m.PeerURLs...)
 		}
 	}
-	listed := listedAddresses{addresses: map[string]ask.Address{}}
-	for _, entry := range join {
-		addresses := founding.Resolve(ctx, founding.Config{
-			PeerURLs:   n.admitter.Advertised(),
-			Join:       []string{entry},
-			LookupHost: n.cfg.LookupHost,
-			Timeout:    n.cfg.requestTimeout(),
-		})
-		if len(addresses) == 0 {
-			listed.unresolved++
-		}
-		maps.Copy(listed.addresses, addresses)
-	}
-	return listed
+	return founding.Resolve(ctx, founding.Config{
+		PeerURLs:   n.admitter.Advertised(),
+		Join:       join,
+		LookupHost: n.cfg.LookupHost,
+		Timeout:    n.cfg.requestTimeout(),
+	})
 }
 
 // followFormerReplicas adds the replicas of the predecessor to the reports, until none is left behind.

@@ -763,6 +763,8 @@ type MemberReport struct {
 	AsideConflict     *Conflict `protobuf:"bytes,43,opt,name=aside_conflict,json=asideConflict,proto3" json:"aside_conflict,omitempty"`
 	SplitConflict     *Conflict `protobuf:"bytes,44,opt,name=split_conflict,json=splitConflict,proto3" json:"split_conflict,omitempty"`
 	ContestedConflict *Conflict `protobuf:"bytes,45,opt,name=contested_conflict,json=contestedConflict,proto3" json:"contested_conflict,omitempty"`
+	// moved is the reason and the next step if the member does not vote because it may be a clone.
+	Moved string `protobuf:"bytes,132,opt,name=moved,proto3" json:"moved,omitempty"`
 	// repairing is true while it replaces its data by those of the leader.
 	Repairing bool `protobuf:"varint,13,opt,name=repairing,proto3" json:"repairing,omitempty"`
 	// links contains its connections to the other members.
@@ -989,6 +991,13 @@ func (x *MemberReport) GetContestedConflict() *Conflict {
 		return x.ContestedConflict
 	}
 	return nil
+}
+
+func (x *MemberReport) GetMoved() string {
+	if x != nil {
+		return x.Moved
+	}
+	return ""
 }
 
 func (x *MemberReport) GetRepairing() bool {
@@ -1452,7 +1461,9 @@ type Rebuild struct {
 	// committed is the index up to which the entries of the source are known to have been committed, or 0.
 	Committed uint64 `protobuf:"varint,13,opt,name=committed,proto3" json:"committed,omitempty"`
 	// order is the value of --rebuild that a member has carried out, or empty if an operator has run the command.
-	Order         string `protobuf:"bytes,14,opt,name=order,proto3" json:"order,omitempty"`
+	Order string `protobuf:"bytes,14,opt,name=order,proto3" json:"order,omitempty"`
+	// marks_end is true if the cluster records the end of the rebuild. Release 0.9.0 counts removed members instead.
+	MarksEnd      bool `protobuf:"varint,15,opt,name=marks_end,json=marksEnd,proto3" json:"marks_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1583,6 +1594,13 @@ func (x *Rebuild) GetOrder() string {
 		return x.Order
 	}
 	return ""
+}
+
+func (x *Rebuild) GetMarksEnd() bool {
+	if x != nil {
+		return x.MarksEnd
+	}
+	return false
 }
 
 // FormerVoter is a voter of the cluster whose place another one has taken.
@@ -4300,7 +4318,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xd6\x0f\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xed\x0f\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -4320,7 +4338,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\tcontested\x18* \x01(\tR\tcontested\x12>\n" +
 	"\x0easide_conflict\x18+ \x01(\v2\x17.coordd.native.ConflictR\rasideConflict\x12>\n" +
 	"\x0esplit_conflict\x18, \x01(\v2\x17.coordd.native.ConflictR\rsplitConflict\x12F\n" +
-	"\x12contested_conflict\x18- \x01(\v2\x17.coordd.native.ConflictR\x11contestedConflict\x12\x1c\n" +
+	"\x12contested_conflict\x18- \x01(\v2\x17.coordd.native.ConflictR\x11contestedConflict\x12\x15\n" +
+	"\x05moved\x18\x84\x01 \x01(\tR\x05moved\x12\x1c\n" +
 	"\trepairing\x18\r \x01(\bR\trepairing\x12)\n" +
 	"\x05links\x18\x0e \x03(\v2\x13.coordd.native.LinkR\x05links\x12/\n" +
 	"\asamples\x18\x0f \x03(\v2\x15.coordd.native.SampleR\asamples\x12*\n" +
@@ -4368,7 +4387,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x1d\n" +
 	"\n" +
 	"file_limit\x18\x04 \x01(\x03R\tfileLimit\x12\x15\n" +
-	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xbe\x03\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xdb\x03\n" +
 	"\aRebuild\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x14\n" +
@@ -4386,7 +4405,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\x12$\n" +
 	"\x0efirst_write_ms\x18\f \x01(\x03R\ffirstWriteMs\x12\x1c\n" +
 	"\tcommitted\x18\r \x01(\x04R\tcommitted\x12\x14\n" +
-	"\x05order\x18\x0e \x01(\tR\x05order\">\n" +
+	"\x05order\x18\x0e \x01(\tR\x05order\x12\x1b\n" +
+	"\tmarks_end\x18\x0f \x01(\bR\bmarksEnd\">\n" +
 	"\vFormerVoter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"T\n" +

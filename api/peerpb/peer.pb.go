@@ -1818,11 +1818,13 @@ type FoundRequest struct {
 	Ballot uint64 `protobuf:"varint,3,opt,name=ballot,proto3" json:"ballot,omitempty"`
 	// verdict is the verdict for CAST.
 	Verdict FoundRequest_Verdict `protobuf:"varint,4,opt,name=verdict,proto3,enum=coordd.peer.FoundRequest_Verdict" json:"verdict,omitempty"`
-	// inviter_urls contains the peer URLs of a caller whose cluster was recovered or restored in the
-	// place of one that had a member at this address.
-	InviterUrls   []string `protobuf:"bytes,5,rep,name=inviter_urls,json=inviterUrls,proto3" json:"inviter_urls,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// caller_urls contains the peer URLs of a caller whose rebuilt cluster waits for a voter at this
+	// address.
+	CallerUrls []string `protobuf:"bytes,5,rep,name=caller_urls,json=callerUrls,proto3" json:"caller_urls,omitempty"`
+	// caller_client_urls contains the client URLs of that caller.
+	CallerClientUrls []string `protobuf:"bytes,6,rep,name=caller_client_urls,json=callerClientUrls,proto3" json:"caller_client_urls,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FoundRequest) Reset() {
@@ -1883,9 +1885,16 @@ func (x *FoundRequest) GetVerdict() FoundRequest_Verdict {
 	return FoundRequest_NONE
 }
 
-func (x *FoundRequest) GetInviterUrls() []string {
+func (x *FoundRequest) GetCallerUrls() []string {
 	if x != nil {
-		return x.InviterUrls
+		return x.CallerUrls
+	}
+	return nil
+}
+
+func (x *FoundRequest) GetCallerClientUrls() []string {
+	if x != nil {
+		return x.CallerClientUrls
 	}
 	return nil
 }
@@ -1922,7 +1931,7 @@ type FoundResponse struct {
 	// seed is what a seeded member would begin with.
 	Seed *FoundingSeed `protobuf:"bytes,14,opt,name=seed,proto3" json:"seed,omitempty"`
 	// served_urls contains the peer URLs of all members of its cluster if the member is connected to a
-	// leader, and those of the missing voters that it invites.
+	// leader, and those of the missing voters that it awaits.
 	ServedUrls    []string `protobuf:"bytes,15,rep,name=served_urls,json=servedUrls,proto3" json:"served_urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2650,13 +2659,15 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x125\n" +
 	"\amembers\x18\x02 \x03(\v2\x1b.coordd.peer.FoundingMemberR\amembers\x12\x12\n" +
-	"\x04seed\x18\x03 \x01(\tR\x04seed\"\xce\x02\n" +
+	"\x04seed\x18\x03 \x01(\tR\x04seed\"\xfa\x02\n" +
 	"\fFoundRequest\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingRecordR\x06record\x122\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x1e.coordd.peer.FoundRequest.StepR\x04step\x12\x16\n" +
 	"\x06ballot\x18\x03 \x01(\x04R\x06ballot\x12;\n" +
-	"\averdict\x18\x04 \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\averdict\x12!\n" +
-	"\finviter_urls\x18\x05 \x03(\tR\vinviterUrls\"3\n" +
+	"\averdict\x18\x04 \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\averdict\x12\x1f\n" +
+	"\vcaller_urls\x18\x05 \x03(\tR\n" +
+	"callerUrls\x12,\n" +
+	"\x12caller_client_urls\x18\x06 \x03(\tR\x10callerClientUrls\"3\n" +
 	"\x04Step\x12\b\n" +
 	"\x04LOOK\x10\x00\x12\n" +
 	"\n" +

@@ -1,12 +1,14 @@
 package founding
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/forming/ask"
 )
 
@@ -19,16 +21,20 @@ const (
 
 // caller is a member outside of Config.Join that has called this one.
 type caller struct {
-	invites bool
-	had     answer // its last answer, which has a cluster; zero before the first one
-	silent  bool   // it has not answered the last question
+	awaits   bool   // its rebuilt cluster waits for a voter at this address
+	endpoint string // a client URL of that cluster, or ""
+	had      answer // its last answer, which has a cluster; zero before the first one
+	silent   bool   // it has not answered the last question
 }
 
-// called records a call of the member with these peer URLs.
-func (f *Formation) called(urls []string, invites bool) {
+// called records a call of the member with these peer URLs. Only one that awaits this member gives client URLs.
+func (f *Formation) called(urls []string, awaits bool, clientURLs ...string) {
 	for _, url := range urls {
 		if c, known := f.founder.callers[url]; known || len(f.founder.callers) < maxCallers {
-			c.invites = c.invites || invites
+			c.awaits = c.awaits || awaits
+			if len(clientURLs) > 0 {
+				c.endpoint = clientURLs[0]
+			}
 			f.founder.callers[url] = c
 		}
 	}
@@ -65,25 +71,28 @@ func (f *founder) hearCaller(url string, a answer, err error) {
 	}
 }
 
-// inviters returns the answers of the callers that invite this member.
-func (f *founder) inviters() (all []sight) {
+// awaited returns the reason why a rebuilt cluster keeps this member from founding another one, or "".
+func (f *founder) awaited() string {
 	for _, url := range slices.Sorted(maps.Keys(f.callers)) {
-		if c := f.callers[url]; c.invites && !c.silent {
-			all = append(all, sight{url: url, answer: c.had})
+		if c := f.callers[url]; c.awaits {
+			return fmt.Sprintf("the rebuilt cluster at %s waits for a voter at this member's address. "+
+				"If this member belongs to it, stop the member, run `coordd rejoin --endpoints %s` with its settings, and start it. "+
+				"If it merely reuses the address, run `coordd member remove --missing` in that cluster, and restart this member",
+				url, keytext.Command(cmp.Or(c.endpoint, "CLIENT_URL")))
 		}
 	}
-	return all
+	return ""
 }
 
 // survivor returns the reason why callers keep the founders from founding an empty cluster, or "".
 func (f *founder) survivor(founders []candidate) string {
-	if f.seed.name != "" {
-		return ""
+	if why := f.awaited(); why != "" || f.seed.name != "" {
+		return why
 	}
 	for _, url := range slices.Sorted(maps.Keys(f.callers)) {
 		if f.mayBelongTo(f.callers[url], founders) {
 			return fmt.Sprintf("the member at %s has contacted this one, and has data. If its voters are lost, stop it, run `coordd rebuild` on its "+
-				"machine, and start it: this member then joins it. If its cluster serves and this member belongs to it, name it in --join. "+
+				"machine, and start it. If its cluster serves and this member belongs to it, name it in --join. "+
 				"If this member merely reuses the address of a lost member, run `coordd member remove` for that member in the other cluster. "+
 				"To discard the data at %[1]s and begin empty, stop that member, and restart all waiting members", url)
 		}
@@ -105,5 +114,5 @@ func (f *founder) mayBelongTo(c caller, founders []candidate) bool {
 			listed++
 		}
 	}
-	return c.invites || len(c.had.Served) == 0 || 2*listed >= len(founders)
+	return len(c.had.Served) == 0 || 2*listed >= len(founders)
 }

@@ -43,7 +43,8 @@ func TestCallerIsRemembered(t *testing.T) {
 						return nil, errors.New("connection refused")
 					},
 					AskToJoin: func(context.Context, string, *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-						return &peerpb.JoinResponse{ClusterId: answer.Load().ClusterId}, nil
+						t.Error("the member asks to join a caller")
+						return nil, errors.New("refused")
 					},
 					LastCaller: func() ([]string, time.Time) {
 						if time.Now().Before(called) {
@@ -69,16 +70,13 @@ func TestCallerIsRemembered(t *testing.T) {
 				}
 				answer.Store(c.returns)
 				if !c.founds {
-					if _, err := f.Found(t.Context(), &peerpb.FoundRequest{InviterUrls: []string{replicaURL}}); err != nil {
+					if _, err := f.Found(t.Context(), &peerpb.FoundRequest{CallerUrls: []string{replicaURL}}); err != nil {
 						t.Fatal(err)
 					}
 				}
 				time.Sleep(time.Minute)
-				if len(results) == 0 {
-					t.Fatal("the member still waits")
-				}
-				if r := <-results; r.Founder != c.founds || !c.founds && r.Cluster != 8 {
-					t.Errorf("got %+v", r)
+				if founded := len(results) > 0 && (<-results).Founder; founded != c.founds {
+					t.Errorf("the member has founded a cluster: %t", founded)
 				}
 			})
 		})
@@ -89,22 +87,22 @@ func TestWhichCallersHoldFoundersBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		founders []string
 		served   []string
-		invites  bool
+		awaits   bool
 		holds    bool
 	}{
-		"one reused address":         {founders: []string{"c", "d", "e"}, served: []string{"a", "b", "c"}},
-		"the caller has no leader":   {founders: []string{"c", "d", "e"}, holds: true},
-		"most founders are listed":   {founders: []string{"c", "d", "e"}, served: []string{"a", "b", "c", "d", "f"}, holds: true},
-		"half of them are listed":    {founders: []string{"c", "d"}, served: []string{"a", "b", "c"}, holds: true},
-		"lone founder":               {founders: []string{"c"}, served: []string{"a", "b", "c"}, holds: true},
-		"the same by another name":   {founders: []string{"c"}, served: []string{"a", "b", "c.example"}, holds: true},
-		"a recovered member invites": {founders: []string{"c", "d", "e"}, served: []string{"a"}, invites: true, holds: true},
+		"one reused address":       {founders: []string{"c", "d", "e"}, served: []string{"a", "b", "c"}},
+		"the caller has no leader": {founders: []string{"c", "d", "e"}, holds: true},
+		"most founders are listed": {founders: []string{"c", "d", "e"}, served: []string{"a", "b", "c", "d", "f"}, holds: true},
+		"half of them are listed":  {founders: []string{"c", "d"}, served: []string{"a", "b", "c"}, holds: true},
+		"lone founder":             {founders: []string{"c"}, served: []string{"a", "b", "c"}, holds: true},
+		"the same by another name": {founders: []string{"c"}, served: []string{"a", "b", "c.example"}, holds: true},
+		"a rebuilt cluster waits":  {founders: []string{"c", "d", "e"}, served: []string{"a"}, awaits: true, holds: true},
 	} {
 		var founders []candidate
 		for i, url := range c.founders {
 			founders = append(founders, candidate{ID: member.ID(1 + i), PeerURLs: []string{url}})
 		}
-		f := &founder{state: state{ID: 1}, callers: map[string]caller{"a": {invites: c.invites, had: answer{Cluster: 7, Served: c.served}}}}
+		f := &founder{state: state{ID: 1}, callers: map[string]caller{"a": {awaits: c.awaits, had: answer{Cluster: 7, Served: c.served}}}}
 		if why := f.survivor(founders); strings.Contains(why, "coordd member remove") != c.holds {
 			t.Errorf("%s: got %q, want to wait: %t", name, why, c.holds)
 		}
@@ -120,12 +118,12 @@ func TestCallersAreBounded(t *testing.T) {
 		t.Errorf("%d callers are asked", n)
 	}
 	f.called([]string{"m0", "late"}, true)
-	if got := f.founder.inviters(); len(got) != 1 || got[0].url != "m0" {
-		t.Errorf("at the bound, only a known caller can invite: got %v", got)
+	if got := f.founder.callers; !got["m0"].awaits || got["late"].awaits {
+		t.Errorf("at the bound, only a known caller counts: got %v", got)
 	}
 	f.founder.hearCaller("m1", answer{}, nil)
 	f.called([]string{"late"}, true)
-	if got := f.founder.inviters(); len(got) != 2 {
+	if got := f.founder.callers; !got["late"].awaits {
 		t.Errorf("a caller without data has not made room: got %v", got)
 	}
 }

@@ -51,9 +51,8 @@
 // A caller holds nobody back if its cluster has a leader, and lists only a minority of the founders. That cluster has
 // its data, and the founders have merely got the address of a member that it has lost.
 //
-// A recovered replica sends invitations, and so do the former voters in an unfinished rebuild. The latter also list the
-// missing voters, which holds these back until the invitation arrives. A member joins an inviter if none of its own
-// addresses has a cluster.
+// A rebuilt cluster calls the addresses of its missing voters. A member there founds no cluster, not even from a seed,
+// but it joins only a cluster at one of its own addresses: a stranger that has got the address must not get the data.
 //
 // # Guessed addresses
 //

@@ -42,7 +42,7 @@ type answer struct {
 	Leader  []string  // peer URLs of the leader of Cluster, if the member knows one
 	// Level is the format level of Cluster, or 0 for a release without read replicas.
 	Level  member.Level
-	Served []string // peer URLs of all members of Cluster and of the voters that it invites, if the member is connected to a leader
+	Served []string // peer URLs of all members of Cluster and of the voters that it awaits, if the member is connected to a leader
 
 	// Reason is why the member does not accept the record now. For a question without a record, it is its objection.
 	Reason string

@@ -57,7 +57,7 @@ func (f *founder) clusterURLs() (leader, silent []string) {
 	}
 	var all []string
 	running := slices.Clone(c.Leader)
-	for _, s := range slices.Concat(f.sights, f.inviters()) {
+	for _, s := range f.sights {
 		if s.answer.Cluster == c.ID {
 			all = append(all, s.answer.Served...)
 			running = append(running, s.answer.Member.PeerURLs...)

@@ -360,7 +360,7 @@ func (f *Formation) Found(ctx context.Context, r *peerpb.FoundRequest) (*peerpb.
 	answered := make(chan answer, 1)
 	select {
 	case f.events <- func() error {
-		f.called(r.InviterUrls, true)
+		f.called(r.CallerUrls, true, r.CallerClientUrls...)
 		a, err := f.founder.answer(q)
 		if err == nil {
 			answered <- a

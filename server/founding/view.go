@@ -63,11 +63,7 @@ func (f *founder) join() *running {
 func (f *founder) running() (*running, string) {
 	var found *running
 	var at string
-	sights := f.sights
-	if !slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Cluster != 0 }) {
-		sights = f.inviters()
-	}
-	for _, s := range sights {
+	for _, s := range f.sights {
 		switch a := s.answer; {
 		case a.Cluster == 0:
 		case f.seed.restored():
@@ -79,13 +75,14 @@ func (f *founder) running() (*running, string) {
 			found, at = &running{ID: a.Cluster, Leader: a.Leader}, s.url
 		}
 	}
-	if found != nil && found.Leader == nil {
+	if found == nil {
+		return nil, f.awaited()
+	}
+	if found.Leader == nil {
 		return nil, fmt.Sprintf("%s belongs to cluster %v, which has no leader that could admit this member: "+
 			"start the members that are down. If all run, `coordd doctor` names the next step", at, found.ID)
 	}
-	if found != nil &&
-		f.Replica &&
-		!slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Level >= formatlevel.ReadReplicas }) {
+	if f.Replica && !slices.ContainsFunc(f.sights, func(s sight) bool { return s.answer.Level >= formatlevel.ReadReplicas }) {
 		return nil, fmt.Sprintf("cluster %v does not admit this member: %v", found.ID, errs.ErrReplicasUnsupported)
 	}
 	return found, ""

@@ -503,7 +503,7 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 	})
 }
 
-// A rebuilt cluster without --join can stay smaller, also after an interrupted attempt and a restart.
+// A rebuilt cluster without --join can stay smaller, also after a restart.
 func TestRebuiltClusterStaysSmaller(t *testing.T) {
 	testlong.Skip(t)
 	inLab(t, func(l *lab) {
@@ -518,7 +518,6 @@ func TestRebuiltClusterStaysSmaller(t *testing.T) {
 		l.settle()
 		const at = " --endpoints m1:2379"
 		unfinished := l.findings(at, "rebuild-unfinished")[0]
-		l.want("member add left --learner --peer-urls "+missingURL+at, 0)
 		for range 2 {
 			l.follow(unfinished, "--missing")
 			l.want("status"+at, 0, "1 of 1")

@@ -5,16 +5,16 @@ package ctl
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/output"
 	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
@@ -48,54 +48,14 @@ func (s *settings) describeBriefly(ctx context.Context, c *client.Client) *coord
 	return d
 }
 
-// missingURL is the peer URL of a learner that stands in for a missing voter. Nothing listens there.
-const missingURL = "unix://missing-voter:0"
-
-// removeMissing finishes a rebuild without the voters that have not joined. Removed members count as joined, so it
-// adds and removes a learner for each. That way, all members know the decision, and need no new kind of entry.
+// removeMissing finishes a rebuild without the voters that have not joined.
 func removeMissing(ctx context.Context, c *client.Client, p *output.Printer) error {
-	list, err := c.MemberList(ctx)
+	removed, err := c.MemberRemove(ctx, restored.EndID)
+	if errors.Is(err, errs.ErrMemberNotFound) {
+		return errors.New("the member runs release 0.9.0: upgrade it, or use that release's coordd for this command")
+	}
 	if err != nil {
 		return err
 	}
-	d, err := c.Describe(ctx, "")
-	if err != nil {
-		return err
-	}
-	// An interrupted command may have left its learner.
-	var standIn *rpcpb.Member
-	voters := 0
-	for _, m := range list.Members {
-		if !m.IsLearner {
-			voters++
-		} else if slices.Contains(m.PeerURLs, missingURL) {
-			standIn = m
-		}
-	}
-	for missing := awaitedVoters(d) - voters; missing > 0 || standIn != nil; missing-- {
-		if standIn == nil {
-			added, err := c.MemberAddAsLearner(ctx, missingURL)
-			if err != nil {
-				return err
-			}
-			standIn = added.Member
-		}
-		removed, err := c.MemberRemove(ctx, standIn.GetID())
-		if err != nil {
-			return err
-		}
-		standIn = nil
-		list.Members = removed.Members
-	}
-	return p.Show(output.Done(list, "Cluster %16x waits for no more voters", list.Header.GetClusterId()))
-}
-
-// awaitedVoters returns the number of voters that would finish a rebuild, or 0 if none is unfinished.
-func awaitedVoters(d *coorddpb.DescribeResponse) (n int) {
-	for _, m := range d.Members {
-		if r := m.GetReport().GetRebuild(); r.GetUnfinished() {
-			n = max(n, int(r.ExpectedVoters))
-		}
-	}
-	return n
+	return p.Show(output.Done(removed, "Cluster %16x waits for no more voters", removed.Header.GetClusterId()))
 }

@@ -296,6 +296,7 @@ func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 		Earlier:        r.earlier(chosen),
 		UnixMs:         r.Now().UnixMilli(),
 		ExpectedVoters: uint32(r.plan.Voters),
+		MarksEnd:       true,
 		FirstWriteMs:   cmp.Or(chosen.record.Predecessor.GetRebuild().GetFirstWriteMs(), state.contents.GetFirstWriteMs()),
 	}
 	for _, s := range r.sources {

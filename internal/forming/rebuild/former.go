@@ -45,8 +45,10 @@ func (r *rebuilding) formerSize(chosen, state *Source) int {
 	if chosen.Kind != Directory && sameCluster(r.own, chosen) {
 		dir = r.own
 	}
-	expected := int(dir.record.Predecessor.GetRebuild().GetExpectedVoters())
-	return max(size, expected-len(dir.removed))
+	if earlier := dir.record.Predecessor.GetRebuild(); restored.Unfinished(dir.asPeerInfo(), earlier) {
+		return max(size, int(earlier.ExpectedVoters))
+	}
+	return size
 }
 
 // unjoined names the voters that the member's present cluster still awaits after an earlier rebuild, and that are not

@@ -2,7 +2,6 @@ package restored
 
 import (
 	"slices"
-	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
@@ -27,16 +26,25 @@ type Rejoin struct {
 	Replaced string `json:"replaced,omitempty"`
 }
 
-// JoinedVoters returns the number of voters that the cluster in a peer info has had. Removed members count, so that a
-// rebuild does not become unfinished again when its cluster shrinks.
-func JoinedVoters(peerInfo *peerpb.InfoResponse) uint32 {
-	n := uint32(len(peerInfo.Removed))
+// EndID is the id of a member that never runs. A cluster that has removed it waits for no more voters.
+const EndID = 0x66696e6973686564 // "finished"
+
+// Ended reports whether the cluster in a peer info has removed [EndID].
+func Ended(peerInfo *peerpb.InfoResponse) bool { return slices.Contains(peerInfo.Removed, EndID) }
+
+// Unfinished reports whether the cluster in a peer info still waits for the voters of its rebuild, which may be nil.
+// Before a finished cluster shrinks, it removes [EndID], so that it does not become unfinished again.
+func Unfinished(peerInfo *peerpb.InfoResponse, rebuild *coorddpb.Rebuild) bool {
+	var joined uint32
 	for _, m := range peerInfo.Members {
 		if !m.IsLearner {
-			n++
+			joined++
 		}
 	}
-	return n
+	if !rebuild.GetMarksEnd() {
+		joined += uint32(len(peerInfo.Removed)) // release 0.9.0 has left no other sign of the end
+	}
+	return joined < rebuild.GetExpectedVoters() && !Ended(peerInfo)
 }
 
 // Awaits reports whether the cluster in a peer info has an unfinished rebuild, and its predecessor had a voter with these
@@ -54,28 +62,6 @@ func Awaits(peerInfo *peerpb.InfoResponse, urls []string) bool {
 		}
 	}
 	rebuild := peerInfo.GetPredecessor().GetRebuild()
-	return JoinedVoters(peerInfo) < rebuild.GetExpectedVoters() &&
+	return Unfinished(peerInfo, rebuild) &&
 		slices.ContainsFunc(rebuild.Voters, func(v *coorddpb.FormerVoter) bool { return slices.Equal(v.GetPeerUrls(), urls) })
-}
-
-// invitationTime is the time after a rebuild for which its members invite the missing voters. Later, their addresses
-// may belong to another cluster, whose empty members must not join this one.
-const invitationTime = 7 * 24 * time.Hour
-
-// Invited returns the peer URLs of the missing voters that a member of a rebuilt cluster invites. self has the peer
-// URLs of that member. rebuild is nil for other clusters.
-//
-// Only a member at the address of a former voter invites. Staging runs at other addresses, but lists the voters of
-// production as missing if it was rebuilt from their directory without --as-copy.
-func Invited(rebuild *coorddpb.Rebuild, self []string, now time.Time) (urls []string) {
-	isSelf := func(v *coorddpb.FormerVoter) bool {
-		return slices.ContainsFunc(v.GetPeerUrls(), func(url string) bool { return slices.Contains(self, url) })
-	}
-	if !slices.ContainsFunc(rebuild.GetVoters(), isSelf) || now.Sub(time.UnixMilli(rebuild.UnixMs)) > invitationTime {
-		return nil
-	}
-	for _, v := range rebuild.Missing {
-		urls = append(urls, v.GetPeerUrls()...)
-	}
-	return urls
 }

@@ -3,7 +3,6 @@ package restored
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
@@ -27,35 +26,25 @@ func TestAwaits(t *testing.T) {
 			t.Errorf("%s: got %t", url, got)
 		}
 	}
-	peerInfo.Removed = []uint64{2, 3}
-	if Awaits(peerInfo, []string{"missing"}) {
-		t.Error("a cluster that has shrunk after its rebuild waits for a voter")
-	}
 }
 
-func TestInvited(t *testing.T) {
-	voters := []*coorddpb.FormerVoter{
-		{PeerUrls: []string{"a"}},
-		{PeerUrls: []string{"b1", "b2"}},
-		{PeerUrls: []string{"c"}},
-	}
-	unfinished := &coorddpb.Rebuild{Voters: voters, Missing: voters[1:]}
+func TestUnfinished(t *testing.T) {
 	for name, c := range map[string]struct {
-		rebuild    *coorddpb.Rebuild
-		self, want []string
+		voters           int
+		removed          []uint64
+		release090, want bool
 	}{
-		"a former voter":         {unfinished, []string{"a"}, []string{"b1", "b2", "c"}},
-		"with a further address": {unfinished, []string{"new", "a"}, []string{"b1", "b2", "c"}},
-		"a copy for staging":     {&coorddpb.Rebuild{Voters: voters, Missing: voters}, []string{"staging"}, nil},
-		"a finished rebuild":     {&coorddpb.Rebuild{Voters: voters}, []string{"a"}, nil},
-		"no rebuild":             {nil, []string{"a"}, nil},
+		"a voter is missing":        {voters: 2, want: true},
+		"all have joined":           {voters: 3},
+		"others were removed":       {voters: 2, removed: []uint64{7, 8}, want: true},
+		"the missing were given up": {voters: 1, removed: []uint64{EndID}},
+		"0.9.0 waits":               {voters: 1, removed: []uint64{7}, release090: true, want: true},
+		"0.9.0 has given up":        {voters: 1, removed: []uint64{7, 8}, release090: true},
+		"given up after 0.9.0":      {voters: 1, removed: []uint64{EndID}, release090: true},
 	} {
-		rebuilt := time.UnixMilli(c.rebuild.GetUnixMs())
-		if got := Invited(c.rebuild, c.self, rebuilt.Add(invitationTime+time.Second)); got != nil {
-			t.Errorf("%s: after the time of invitations, got %v", name, got)
-		}
-		if got := Invited(c.rebuild, c.self, rebuilt.Add(time.Hour)); !slices.Equal(got, c.want) {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		peerInfo := &peerpb.InfoResponse{Removed: c.removed, Members: slices.Repeat([]*rpcpb.Member{{}}, c.voters)}
+		if got := Unfinished(peerInfo, &coorddpb.Rebuild{ExpectedVoters: 3, MarksEnd: !c.release090}); got != c.want {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
 }

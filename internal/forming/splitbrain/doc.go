@@ -114,7 +114,7 @@
 // replicated, and a release that does not know it ignores it. The empty file overrule is an operator's
 // order, which the member carries out and deletes. An order against a successor comes with the empty file
 // overrule-TIME. The member turns it into a [Choice], which stays in the record until the archive has it. The empty
-// file inviting exists for as long as [Inviting] is true.
+// file inviting exists for as long as [Calling] is true.
 //
 // # Rules
 //

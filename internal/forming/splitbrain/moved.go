@@ -51,6 +51,15 @@ func (det *Detector) Seated() bool {
 	return mark != nil && !logEnd{tip.Term, tip.Last}.before(*mark)
 }
 
+// Moved returns the reason and the next step if this member has moved, and keeps the others from electing a leader.
+// Otherwise it returns "".
+func (det *Detector) Moved() string {
+	if reason := det.state.Load().reason; reason.kind == advice.VoterMoved {
+		return reason.text
+	}
+	return ""
+}
+
 // outdated reports whether a member that is not seated must ignore a message, because its sender may lack entries
 // that the member's original has acknowledged.
 func (det *Detector) outdated(m *raftpb.Message) bool {

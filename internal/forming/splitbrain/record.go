@@ -121,7 +121,7 @@ func removeFile(files vfs.FS, dir, name string) error {
 // Begin replaces the record in dir, the directory of a member that begins a new cluster or joins one. old are the
 // members of the cluster whose data it begins with, if any, and origin is that cluster's. urls are the peer URLs
 // of the new cluster. recovered is the field of [peerpb.Predecessor]. After [PlanCopy], the old cluster is the source
-// of a copy, and not its predecessor. The predecessor of [PlanJoin] remains. Begin also sets the result of [Inviting].
+// of a copy, and not its predecessor. The predecessor of [PlanJoin] remains. Begin also sets the result of [Calling].
 func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls []string, recovered bool) error {
 	before, _ := load(files, dir) // a record that cannot be read shows nothing
 	p := before.nextPredecessor(origin, old, urls, recovered)
@@ -129,7 +129,7 @@ func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls [
 	if len(old) > 0 && ReplacesReplica(p, urls) {
 		err = createEmpty(files, dir, layout.Inviting)
 	} else {
-		err = EndInvitations(files, dir)
+		err = EndCalls(files, dir)
 	}
 	switch {
 	case err != nil:

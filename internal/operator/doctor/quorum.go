@@ -45,6 +45,9 @@ func (e *exam) leadership() {
 // noLeader reports a cluster in which enough voters run.
 func (e *exam) noLeader(running int) {
 	next := []Step{{"Follow the other findings, wait ten seconds, and check again:", e.command("doctor")}}
+	for _, m := range e.those(func(m *member) bool { return m.Report.GetMoved() != "" }) {
+		next = slices.Insert(next, 0, Step{Text: m.name + " reports that " + sentence(m.Report.Moved)})
+	}
 	if len(e.those((*member).damaged)) >= e.quorum() {
 		next = append(next, e.rebuildSteps("Only if this lasts, because most members have damaged data")...)
 	}

@@ -1,7 +1,7 @@
 package splitbrain
 
-// This file stores whether a member in the place of a read replica still invites the former voters, which do not know
-// its address. Only [Begin] starts the invitations, so nothing resumes them when the addresses belong to strangers.
+// This file stores whether a member in the place of a read replica still calls the former voters, which do not know
+// its address. Only [Begin] starts the calls, so nothing resumes them when the addresses belong to strangers.
 
 import (
 	"path/filepath"
@@ -20,14 +20,14 @@ func ReplacesReplica(p *peerpb.Predecessor, urls []string) bool {
 	})
 }
 
-// Inviting reports whether the cluster has begun in dir, in the place of a replica, and [EndInvitations] has not been
+// Calling reports whether the cluster has begun in dir, in the place of a replica, and [EndCalls] has not been
 // called since.
-func Inviting(files vfs.FS, dir string) bool {
+func Calling(files vfs.FS, dir string) bool {
 	_, err := files.Stat(filepath.Join(dir, layout.Inviting))
 	return err == nil
 }
 
-// EndInvitations durably ends the invitations of the member with the directory dir.
-func EndInvitations(files vfs.FS, dir string) error {
+// EndCalls durably ends the calls of the member with the directory dir.
+func EndCalls(files vfs.FS, dir string) error {
 	return removeFile(files, dir, layout.Inviting)
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-func TestOnlyBeginStartsInvitations(t *testing.T) {
+func TestOnlyBeginStartsCalls(t *testing.T) {
 	files, dir := vfs.OS(), t.TempDir()
 	old := membersOf(clusterAt(1, 1, 2, 3))
 	old[2].IsLearner = true
 	begin := func(old []*member.Member, machine uint64) func() error {
 		return func() error { return Begin(files, dir, 1, old, []string{urlOf(machine)}, true) }
 	}
-	end := func() error { return EndInvitations(files, dir) }
+	end := func() error { return EndCalls(files, dir) }
 	for i, step := range []struct {
 		name string
 		do   func() error
@@ -33,8 +33,8 @@ func TestOnlyBeginStartsInvitations(t *testing.T) {
 		{"a join at the replica's address", begin(nil, 3), false},
 	} {
 		must.OK(t, step.do())
-		if got := Inviting(files, dir); got != step.want {
-			t.Errorf("step %d: after %s, Inviting is %t", i, step.name, got)
+		if got := Calling(files, dir); got != step.want {
+			t.Errorf("step %d: after %s, Calling is %t", i, step.name, got)
 		}
 	}
 }
