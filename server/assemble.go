@@ -41,9 +41,6 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Watchdog)
 		leadership: leadership.NewTracker(),
 		ending:     make(chan struct{}),
 		done:       make(chan struct{}),
-
-		bootstrapsEmpty: bootstrapsEmpty(store),
-		joinsEmpty:      store.Start.Applied == 0,
 	}
 }
 

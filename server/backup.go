@@ -6,17 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/backup"
-	"github.com/coordd/coordd/server/internal/cluster/boot"
-	"github.com/coordd/coordd/server/internal/data/emptystart"
 )
 
 // backUp saves snapshots of this member, if that is configured, until ctx ends.
@@ -57,36 +53,6 @@ func (n *Node) backUp(ctx context.Context) error {
 	})
 }
 
-// followEmptyStart reports the snapshots without whose data the cluster has begun, until they are gone or ctx ends.
-func (n *Node) followEmptyStart(ctx context.Context) error {
-	return n.reporting.emptyStart.Run(ctx, emptystart.Options{
-		Dir:        absolute(n.cfg.Backup.Dir),
-		Record:     filepath.Join(n.cfg.dir().Member(), layout.EmptyStart),
-		FS:         n.cfg.FS,
-		Bootstraps: n.bootstrapsEmpty,
-		Joins:      n.joinsEmpty,
-		BeganEmpty: n.beganEmpty,
-		Ready:      n.members.Ready(),
-		Members:    n.data.Members,
-		Logger:     n.lg,
-	})
-}
-
-// beganEmpty is the function of [emptystart.Options].
-func (n *Node) beganEmpty() (firstWrite time.Time, empty bool) {
-	if firstMs, _, whole := n.data.Timeline().Extent(); whole {
-		return time.UnixMilli(firstMs), true
-	}
-	return time.Time{}, n.data.Revision() <= 1
-}
-
-// bootstrapsEmpty reports whether the opened files are those of an initial member that has no data yet.
-func bootstrapsEmpty(store *boot.Storage) bool {
-	m := store.Machine
-	return store.Start.Applied == raftnode.FoundingIndex && store.Start.Fresh() &&
-		m.KV.Revision() <= 1 && !m.Members.Successor()
-}
-
 // restoreAdvice returns how to restore this member's cluster from what the member saves.
 func (c Config) restoreAdvice() string {
 	source, use := "a backup", "FILE"
@@ -117,7 +83,6 @@ func (n *Node) backups() *coorddpb.Backups {
 	if n.cfg.Backup.Dir == "" {
 		return b
 	}
-	b.Earlier = n.reporting.emptyStart.Report()
 	b.IntervalMs = n.cfg.Backup.Interval.Milliseconds()
 	b.SavedUnixMs = 1000 * int64(valueOf(n.metrics.backup.Last).GetGauge().GetValue())
 	if last := n.reporting.lastBackup.Load(); last != nil {

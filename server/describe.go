@@ -21,7 +21,6 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/internal/cluster/admission"
-	"github.com/coordd/coordd/server/internal/data/emptystart"
 	"github.com/coordd/coordd/server/internal/observe/catchup"
 	"github.com/coordd/coordd/server/internal/observe/report"
 	"github.com/coordd/coordd/server/retention"
@@ -34,8 +33,6 @@ type reporting struct {
 	catchUps   catchup.Tracker
 	// lastBackup is the outcome of the latest backup, or nil before the first.
 	lastBackup atomic.Pointer[backupAttempt]
-	// emptyStart follows the snapshots without whose data the cluster has begun.
-	emptyStart emptystart.Finder
 	// oldFiles describes the files that an automatic rejoin after damage has kept, see followOldFiles.
 	oldFiles atomic.Pointer[oldfiles.Summary]
 	// leftBehind lists the read replicas that remain in the earlier cluster, see followFormerReplicas.

@@ -73,7 +73,6 @@ func (n *Node) loops() []loop {
 		{"report-samples", n.reporting.samples.Run},
 		{"report-catch-ups", n.reporting.catchUps.Run},
 		{"report-handshakes", n.reporting.handshakes.Run},
-		{"report-empty-start", n.followEmptyStart},
 		{"report-old-files", n.followOldFiles},
 		{"report-former-replicas", n.followFormerReplicas},
 	})

@@ -59,10 +59,6 @@ type Node struct {
 	leadership *leadership.Tracker
 	lag        health.LagProbe
 	reporting  reporting
-	// bootstrapsEmpty is set if this start bootstraps a cluster without data.
-	bootstrapsEmpty bool
-	// joinsEmpty is set if the member starts without data, and gets them from a cluster.
-	joinsEmpty bool
 
 	// assembleStorage sets these parts.
 	admitter   *admission.Controller

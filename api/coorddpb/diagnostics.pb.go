@@ -1270,7 +1270,7 @@ func (x *AutomaticRestore) GetPosition() string {
 // Conflict describes what a member knows of another cluster in the place of its own, or of its original.
 type Conflict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind is a code, such as quarantined-for-empty. A later release may add codes.
+	// kind is a code, such as quarantined-for-separate. A later release may add codes.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// reason states the facts for people, without advice.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -2721,9 +2721,8 @@ type Backups struct {
 	Archive *Archive `protobuf:"bytes,6,opt,name=archive,proto3" json:"archive,omitempty"`
 	// mistakes describes the settings of the member that evidently miss their purpose.
 	Mistakes []string `protobuf:"bytes,7,rep,name=mistakes,proto3" json:"mistakes,omitempty"`
-	// earlier is set if the cluster has begun empty although this member's directory for backups
-	// had the data of other clusters at the same addresses. It contains the newest snapshot of up to 8
-	// of them, as long as one is there.
+	// earlier is set by a member that waits with an order. It contains up to 8 of its snapshots of the
+	// clusters in the order.
 	Earlier       []*EarlierSnapshot `protobuf:"bytes,8,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2815,17 +2814,15 @@ func (x *Backups) GetEarlier() []*EarlierSnapshot {
 	return nil
 }
 
-// EarlierSnapshot is a snapshot of a cluster in whose place another one has begun empty.
+// EarlierSnapshot is a snapshot of a cluster that an order replaces.
 type EarlierSnapshot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// path is the path of the file.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// position is the last entry whose effects it includes.
-	Position *LogPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	// last_write_unix_ms is the time of its last write, or 0 if that is unknown.
-	LastWriteUnixMs int64 `protobuf:"varint,3,opt,name=last_write_unix_ms,json=lastWriteUnixMs,proto3" json:"last_write_unix_ms,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Position      *LogPosition `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EarlierSnapshot) Reset() {
@@ -2870,13 +2867,6 @@ func (x *EarlierSnapshot) GetPosition() *LogPosition {
 		return x.Position
 	}
 	return nil
-}
-
-func (x *EarlierSnapshot) GetLastWriteUnixMs() int64 {
-	if x != nil {
-		return x.LastWriteUnixMs
-	}
-	return 0
 }
 
 // Archive describes the continuous archive of a cluster, as one member sees it.
@@ -4530,11 +4520,10 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"sentUnixMs\x120\n" +
 	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\x12\x1a\n" +
 	"\bmistakes\x18\a \x03(\tR\bmistakes\x128\n" +
-	"\aearlier\x18\b \x03(\v2\x1e.coordd.native.EarlierSnapshotR\aearlier\"\x8a\x01\n" +
+	"\aearlier\x18\b \x03(\v2\x1e.coordd.native.EarlierSnapshotR\aearlier\"c\n" +
 	"\x0fEarlierSnapshot\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x126\n" +
-	"\bposition\x18\x02 \x01(\v2\x1a.coordd.native.LogPositionR\bposition\x12+\n" +
-	"\x12last_write_unix_ms\x18\x03 \x01(\x03R\x0flastWriteUnixMs\"\x9e\x05\n" +
+	"\bposition\x18\x02 \x01(\v2\x1a.coordd.native.LogPositionR\bpositionJ\x04\b\x03\x10\x04\"\x9e\x05\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +

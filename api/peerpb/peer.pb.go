@@ -1916,7 +1916,8 @@ type FoundResponse struct {
 	Void bool `protobuf:"varint,6,opt,name=void,proto3" json:"void,omitempty"`
 	// holds is true if the member has accepted the record of the question.
 	Holds bool `protobuf:"varint,7,opt,name=holds,proto3" json:"holds,omitempty"`
-	// reason is why the member has not accepted the record.
+	// reason is why the member has not accepted the record. For a question without a record, it is
+	// why the member must not begin empty, as the rest of a sentence about it.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// promised is the lowest ballot in which the member may vote.
 	Promised uint64 `protobuf:"varint,9,opt,name=promised,proto3" json:"promised,omitempty"`

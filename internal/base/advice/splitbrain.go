@@ -138,7 +138,7 @@ const (
 		"stands aside, add --force."
 )
 
-const wipedPage = "docs/split.md#wiped-members-have-formed-a-cluster"
+const wipedPage = "docs/split.md#a-cluster-began-empty"
 
 // forceRebuild completes the advice to rebuild from a quarantined member, after the other cluster was stopped.
 const forceRebuild = "If it lists choices, take the newest data of this member's cluster. " +

@@ -42,9 +42,8 @@ const (
 	Runs = "runs"
 	// Backups lists the scheduled snapshots that the member has saved, and may delete (server/backup).
 	Backups = "backups.json"
-	// EmptyStart lists the clusters that had snapshots when an empty one began in their place
-	// (server/internal/data/emptystart).
-	EmptyStart = "empty-start"
+	// emptyStart is a file that release 0.9 has left. Nobody reads it.
+	emptyStart = "empty-start"
 	// ArchiveVolume has the mount point at which the member has seen its archive (internal/backup/archive).
 	ArchiveVolume = "archive-volume"
 	// ArchiveUptime has how long the member has run, for the retention of the archive (server/internal/archiver).

@@ -88,7 +88,7 @@ var files = []struct {
 	{InMember, Runs, fates{Refused, SetAside, Stays}},
 	{InMember, Backups, fates{Refused, SetAside, Stays}},
 	{InMember, Backups + ".*.part", fates{Refused, SetAside, Stays}},
-	{InMember, EmptyStart, fates{Refused, SetAside, Stays}},
+	{InMember, emptyStart, fates{Refused, SetAside, Stays}},
 	{InMember, ArchiveVolume, fates{Refused, SetAside, Stays}},
 	{InMember, ArchiveUptime, fates{Refused, SetAside, Stays}},
 	{InMember, Forced, fates{Refused, SetAside, Stays}},

@@ -164,7 +164,7 @@
 //
 // A member with the real data is quarantined if wiped members serve at most of its cluster's addresses. No rule can
 // tell that from an old disk after an intended new beginning. So the advice for clusters that were bootstrapped
-// separately never begins with giving up a member's writes, see [BeganEmpty]. If all voters were wiped, only a read
+// separately never begins with giving up a member's writes. If all voters were wiped, only a read
 // replica may have the real data. The new voters learn of it when it contacts them, and warn.
 //
 // # Goroutines and locks
