@@ -72,7 +72,7 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 	l = &Lobby{
 		calls: grpc.NewServer(serverOptions(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if info.FullMethod != method {
-				return nil, l.refusal(reason, waiterOf(ctx, service, req))
+				return nil, l.refusal(reason, refusalOfFound(ctx, service, req))
 			}
 			return next(ctx, req)
 		})...),
@@ -89,9 +89,20 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 }
 
 // refusal returns the error for a call. Its text lacks the Reason, which may quote the refusals of
-// other members, and would then grow with each call. waiter may be nil.
-func (l *Lobby) refusal(text string, waiter *peerpb.InfoResponse) error {
+// other members, and would then grow with each call. It passes on the kind of cause, which may be nil.
+func (l *Lobby) refusal(text string, cause error) error {
 	s := status.New(codes.Unavailable, text)
+	var waiter *peerpb.InfoResponse
+	for _, detail := range status.Convert(cause).Details() {
+		switch detail := detail.(type) {
+		case *peerpb.InfoResponse:
+			waiter = detail
+		case *coorddpb.ErrorKind:
+			if detailed, err := s.WithDetails(detail); err == nil {
+				s = detailed
+			}
+		}
+	}
 	if l.Reason != nil {
 		why := cmp.Or(l.Reason(), "it has no data, or has found its files damaged")
 		waiting := &coorddpb.Waiting{
@@ -110,9 +121,9 @@ func (l *Lobby) refusal(text string, waiter *peerpb.InfoResponse) error {
 	return s.Err()
 }
 
-// waiterOf returns the description of a member that waits with damaged files or an order, if a request asks for a
-// report. Otherwise it returns nil. It takes it from the refusal of Found, as `coordd rebuild` does.
-func waiterOf(ctx context.Context, service services.PeerServer, request any) *peerpb.InfoResponse {
+// refusalOfFound returns the error of Found if a request asks for a report, and otherwise nil. That error describes a
+// member that waits with damaged files or an order.
+func refusalOfFound(ctx context.Context, service services.PeerServer, request any) error {
 	h, _ := service.(lobbyHandler)
 	if r, _ := request.(*peerpb.InfoRequest); !r.GetReport() || h.found == nil {
 		return nil
@@ -124,12 +135,7 @@ func waiterOf(ctx context.Context, service services.PeerServer, request any) *pe
 		defer cancel()
 	}
 	_, err := h.found(ctx, &peerpb.FoundRequest{})
-	for _, detail := range status.Convert(err).Details() {
-		if waiter, ok := detail.(*peerpb.InfoResponse); ok {
-			return waiter
-		}
-	}
-	return nil
+	return err
 }
 
 // LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, or nil, and

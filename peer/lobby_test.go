@@ -10,10 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -30,6 +33,20 @@ func TestLobbyCutsItsReason(t *testing.T) {
 	_, err = FetchInfo(t.Context(), "http://"+ln.Addr().String(), &peerpb.InfoRequest{}, Dialing{})
 	if d := status.Convert(err).Details(); len(d) != 1 || d[0].(*coorddpb.Waiting).Reason != begin+"?" {
 		t.Errorf("wrong details in %v", err)
+	}
+}
+
+// Doctor learns that a member waits with damaged files, even if its WAL is unreadable.
+func TestLobbyPassesOnTheKindOfItsWait(t *testing.T) {
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
+	l := NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+		return nil, errcode.Status(codes.Unavailable, advice.Errorf(advice.WaitsWithDamage, "any words")).Err()
+	})
+	l.Serve(ln)
+	defer l.Close()
+	_, err := FetchInfo(t.Context(), "http://"+ln.Addr().String(), &peerpb.InfoRequest{Report: true}, Dialing{})
+	if !errcode.Is(err, advice.WaitsWithDamage) {
+		t.Errorf("%v has the kind %q", err, errcode.Of(err))
 	}
 }
 
@@ -86,7 +103,7 @@ func TestLobbyWithHangingDisk(t *testing.T) {
 		}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if got := waiterOf(ctx, hangs, &peerpb.InfoRequest{Report: true}); got != nil || ctx.Err() != nil {
+		if got := refusalOfFound(ctx, hangs, &peerpb.InfoRequest{Report: true}); got == nil || ctx.Err() != nil {
 			t.Errorf("got %v, and the caller has %v", got, ctx.Err())
 		}
 	})

@@ -132,8 +132,12 @@ func TestEmptyMembersHaveNoNewerData(t *testing.T) {
 func TestStartComesBeforeRebuild(t *testing.T) {
 	for damaged, want := range []string{"start m4, m5, m6 and m7", "start m5, m6 and m7", "start m6 and m7", "start m7", "preview a rebuild"} {
 		d := survivors()
-		for _, m := range d.Members[3 : 3+damaged] {
+		for i, m := range d.Members[3 : 3+damaged] {
 			m.Waiting = &coorddpb.Waiting{Reason: "its files are damaged", Position: at(90, 2, 0)}
+			if i%2 == 1 {
+				// Its WAL is unreadable, too.
+				m.Waiting.Position, m.SilenceKind = nil, "waits-with-damage"
+			}
 		}
 		steps := findingOf("quorum-lost", Answer{Description: d}).FirstSteps()
 		if !strings.Contains(steps[0].Text, want) || !strings.HasPrefix(steps[len(steps)-1].Command, "coordd rebuild") {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/internal/base/errtext"
 )
 
@@ -131,7 +132,7 @@ func (e *exam) revival(silent []*member) string {
 			down = append(down, m)
 		case m.empty():
 			empty = append(empty, m)
-		case m.position() == nil:
+		case m.position() == nil && advice.Kind(m.SilenceKind) != advice.WaitsWithDamage:
 			waiting = append(waiting, m)
 		}
 	}
