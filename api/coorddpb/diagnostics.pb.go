@@ -1456,16 +1456,16 @@ type Rebuild struct {
 	Unfinished bool `protobuf:"varint,10,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	// missing contains those of voters that have not joined, while unfinished is true.
 	Missing []*FormerVoter `protobuf:"bytes,11,rep,name=missing,proto3" json:"missing,omitempty"`
-	// first_write_ms is the time of the oldest write in the source that is still dated, or 0.
-	FirstWriteMs int64 `protobuf:"varint,12,opt,name=first_write_ms,json=firstWriteMs,proto3" json:"first_write_ms,omitempty"`
 	// committed is the index up to which the entries of the source are known to have been committed, or 0.
 	Committed uint64 `protobuf:"varint,13,opt,name=committed,proto3" json:"committed,omitempty"`
 	// order is the value of --rebuild that a member has carried out, or empty if an operator has run the command.
 	Order string `protobuf:"bytes,14,opt,name=order,proto3" json:"order,omitempty"`
 	// marks_end is true if the cluster records the end of the rebuild. Release 0.9.0 counts removed members instead.
-	MarksEnd      bool `protobuf:"varint,15,opt,name=marks_end,json=marksEnd,proto3" json:"marks_end,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MarksEnd bool `protobuf:"varint,15,opt,name=marks_end,json=marksEnd,proto3" json:"marks_end,omitempty"`
+	// replaced_earlier contains the origins of the clusters that had been replaced before this rebuild.
+	ReplacedEarlier []uint64 `protobuf:"fixed64,16,rep,packed,name=replaced_earlier,json=replacedEarlier,proto3" json:"replaced_earlier,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Rebuild) Reset() {
@@ -1575,13 +1575,6 @@ func (x *Rebuild) GetMissing() []*FormerVoter {
 	return nil
 }
 
-func (x *Rebuild) GetFirstWriteMs() int64 {
-	if x != nil {
-		return x.FirstWriteMs
-	}
-	return 0
-}
-
 func (x *Rebuild) GetCommitted() uint64 {
 	if x != nil {
 		return x.Committed
@@ -1601,6 +1594,13 @@ func (x *Rebuild) GetMarksEnd() bool {
 		return x.MarksEnd
 	}
 	return false
+}
+
+func (x *Rebuild) GetReplacedEarlier() []uint64 {
+	if x != nil {
+		return x.ReplacedEarlier
+	}
+	return nil
 }
 
 // FormerVoter is a voter of the cluster whose place another one has taken.
@@ -4377,7 +4377,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x1d\n" +
 	"\n" +
 	"file_limit\x18\x04 \x01(\x03R\tfileLimit\x12\x15\n" +
-	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xdb\x03\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"\xe6\x03\n" +
 	"\aRebuild\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x14\n" +
@@ -4392,11 +4392,11 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"unfinished\x18\n" +
 	" \x01(\bR\n" +
 	"unfinished\x124\n" +
-	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\x12$\n" +
-	"\x0efirst_write_ms\x18\f \x01(\x03R\ffirstWriteMs\x12\x1c\n" +
+	"\amissing\x18\v \x03(\v2\x1a.coordd.native.FormerVoterR\amissing\x12\x1c\n" +
 	"\tcommitted\x18\r \x01(\x04R\tcommitted\x12\x14\n" +
 	"\x05order\x18\x0e \x01(\tR\x05order\x12\x1b\n" +
-	"\tmarks_end\x18\x0f \x01(\bR\bmarksEnd\">\n" +
+	"\tmarks_end\x18\x0f \x01(\bR\bmarksEnd\x12)\n" +
+	"\x10replaced_earlier\x18\x10 \x03(\x06R\x0freplacedEarlierJ\x04\b\f\x10\r\">\n" +
 	"\vFormerVoter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"T\n" +

@@ -1186,6 +1186,14 @@ func (m *Rebuild) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.ReplacedEarlier) > 0 {
+		i = protohelpers.EncodePackedFixed64(dAtA, i, m.ReplacedEarlier)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.ReplacedEarlier)*8))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x82
+	}
 	if m.MarksEnd {
 		i--
 		if m.MarksEnd {
@@ -1207,11 +1215,6 @@ func (m *Rebuild) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Committed))
 		i--
 		dAtA[i] = 0x68
-	}
-	if m.FirstWriteMs != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.FirstWriteMs))
-		i--
-		dAtA[i] = 0x60
 	}
 	if len(m.Missing) > 0 {
 		for iNdEx := len(m.Missing) - 1; iNdEx >= 0; iNdEx-- {
@@ -4033,9 +4036,6 @@ func (m *Rebuild) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
-	if m.FirstWriteMs != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.FirstWriteMs))
-	}
 	if m.Committed != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Committed))
 	}
@@ -4045,6 +4045,9 @@ func (m *Rebuild) SizeVT() (n int) {
 	}
 	if m.MarksEnd {
 		n += 2
+	}
+	if len(m.ReplacedEarlier) > 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(len(m.ReplacedEarlier)*8)) + len(m.ReplacedEarlier)*8
 	}
 	n += len(m.unknownFields)
 	return n
@@ -8473,25 +8476,6 @@ func (m *Rebuild) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 12:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field FirstWriteMs", wireType)
-			}
-			m.FirstWriteMs = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.FirstWriteMs |= int64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
 		case 13:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Committed", wireType)
@@ -8566,6 +8550,58 @@ func (m *Rebuild) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.MarksEnd = bool(v != 0)
+		case 16:
+			if wireType == 1 {
+				var v uint64
+				if (iNdEx + 8) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+				iNdEx += 8
+				m.ReplacedEarlier = append(m.ReplacedEarlier, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 8
+				if elementCount != 0 && len(m.ReplacedEarlier) == 0 {
+					m.ReplacedEarlier = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					if (iNdEx + 8) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+					iNdEx += 8
+					m.ReplacedEarlier = append(m.ReplacedEarlier, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field ReplacedEarlier", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -18501,25 +18537,6 @@ func (m *Rebuild) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 12:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field FirstWriteMs", wireType)
-			}
-			m.FirstWriteMs = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.FirstWriteMs |= int64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
 		case 13:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Committed", wireType)
@@ -18598,6 +18615,58 @@ func (m *Rebuild) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.MarksEnd = bool(v != 0)
+		case 16:
+			if wireType == 1 {
+				var v uint64
+				if (iNdEx + 8) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+				iNdEx += 8
+				m.ReplacedEarlier = append(m.ReplacedEarlier, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 8
+				if elementCount != 0 && len(m.ReplacedEarlier) == 0 {
+					m.ReplacedEarlier = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					if (iNdEx + 8) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+					iNdEx += 8
+					m.ReplacedEarlier = append(m.ReplacedEarlier, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field ReplacedEarlier", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

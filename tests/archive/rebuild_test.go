@@ -219,7 +219,7 @@ func TestRebuildToPointInTimeAndUndo(t *testing.T) {
 	c.Kill()
 
 	own := keptIn(t, first.Dir)
-	refused(t, "the data from BEFORE the rebuild", rebuildOn(first, "--from", own)...)
+	refused(t, "REPLACED by origin", rebuildOn(first, "--from", own)...)
 	prints(t, "Take the directory "+own, rebuildOn(first, "--dry-run", "--use", own,
 		"--from", keptIn(t, others[0].Dir), "--from-wal-dir", keptIn(t, others[0].Dir+".wal"))...)
 	prints(t, "belongs to another cluster", rebuildOn(first, "--undo")...)

@@ -64,19 +64,49 @@ func putAndAwaitSnapshot(t *testing.T, c *cluster.Cluster, backups, value string
 	return ending
 }
 
-// The snapshots from before each rebuild stay in the directory, and nothing else shows which cluster came last.
+// The snapshots from before each rebuild stay in the directory, and nothing shows which cluster came last.
 func TestRebuildFromSnapshotsAfterEachLoss(t *testing.T) {
 	t.Parallel()
 	backups := t.TempDir()
 	c := cluster.New(t, 1, "--backup-dir", backups, "--backup-interval", "1s")
 	m := c.Members[0]
-	for _, value := range []string{"first", "second", "third"} {
-		putAndAwaitSnapshot(t, c, backups, value)
+	for i, value := range []string{"first", "second", "third"} {
+		ending := putAndAwaitSnapshot(t, c, backups, value)
 		wipe(t, m)
-		prints(t, "Take the snapshot", rebuildOn(m, "--use", "snapshot", "--dry-run")...)
-		prints(t, "Rebuilt", rebuildOn(m)...)
+		var choice []string
+		if i > 0 {
+			refused(t, "they belong to different clusters", rebuildOn(m, "--use", "snapshot")...)
+			choice = []string{"--use", must.Get(filepath.Glob(filepath.Join(backups, "*"+ending)))(t)[0]}
+		}
+		prints(t, "Rebuilt", rebuildOn(m, choice...)...)
 		m.Restart(t)
 		wantEverywhere(t, c, value)
+	}
+}
+
+// The machine has missed a rebuild, whose cluster has left only its archive.
+func TestStaleDirectoryBesideTheArchiveOfItsSuccessor(t *testing.T) {
+	testlong.Skip(t)
+	t.Parallel()
+	c := cluster.New(t, 1, "--backup-url", t.TempDir())
+	m := c.Members[0]
+	put(t, c.Native(t), "k", "old")
+	awaitArchived(t, c)
+	m.Stop()
+	stale := m.Dir + ".stale"
+	must.OK(t, os.CopyFS(stale, os.DirFS(m.Dir)))
+	prints(t, "Rebuilt", rebuildOn(m, "--force")...)
+	m.Restart(t)
+	put(t, c.Native(t), "later", "new")
+	awaitArchived(t, c)
+	m.Stop()
+	must.OK(t, os.RemoveAll(m.Dir), os.Rename(stale, m.Dir))
+
+	refusal := cluster.Run(t, waitTimeout, rebuildOn(m)...).Stderr
+	choices := regexp.MustCompile(`(?s)--use ` + regexp.QuoteMeta(m.Dir) + `\n.*REPLACED by origin.*\s1 key,.*` +
+		`--use archive\n.*rebuilt from origin.*\s2 keys,`)
+	if !choices.MatchString(refusal) {
+		t.Errorf("the choices lack the succession or the keys:\n%s", refusal)
 	}
 }
 
@@ -89,8 +119,7 @@ func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
 	m := c.Members[0]
 	put(t, c.Native(t), "k", "first")
 	ending := putAndAwaitSnapshot(t, c, backups, "precious")
-	wipe(t, m)
-	c.Start(t)
+	beginEmpty(t, c, backups)
 	put(t, c.Native(t), "k", "accident")
 	m.Stop()
 
@@ -113,7 +142,8 @@ func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
 func TestTimelineBehindAnEmptyStartIsASource(t *testing.T) {
 	testlong.Skip(t)
 	t.Parallel()
-	c := cluster.New(t, 1, "--backup-url", t.TempDir())
+	dir := t.TempDir()
+	c := cluster.New(t, 1, "--backup-url", dir)
 	m := c.Members[0]
 	put(t, c.Native(t), "k", "old")
 	m.Stop()
@@ -122,8 +152,7 @@ func TestTimelineBehindAnEmptyStartIsASource(t *testing.T) {
 	c.Start(t)
 	put(t, c.Native(t), "k", "archived")
 	awaitArchived(t, c)
-	wipe(t, m)
-	c.Start(t)
+	beginEmpty(t, c, dir)
 	put(t, c.Native(t), "k", "accident")
 	awaitArchived(t, c)
 	m.Stop()

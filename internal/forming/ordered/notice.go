@@ -108,10 +108,6 @@ func logRebuild(lg *zap.Logger, p *rebuild.Plan) {
 		zap.Strings("unseen-members", p.Unseen),
 		zap.Strings("old-files", p.Kept),
 		zap.Reflect("sessions", p.Sessions))
-	if p.Moved {
-		lg.Warn("this member has another name or address in the snapshot from which it has rebuilt",
-			zap.String("next-step", "if several clusters share --backup-dir, check that the snapshot is one of yours"))
-	}
 	if len(p.Unjoined) > 0 {
 		lg.Warn("the new cluster does not know the voters that had not joined the old one",
 			zap.Strings("voters", p.Unjoined),

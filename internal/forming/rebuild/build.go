@@ -287,17 +287,17 @@ func (r *rebuilding) raise(path string, revision int64) error {
 // report returns what the new cluster tells others about its source.
 func (r *rebuilding) report(chosen, state *Source) *coorddpb.Rebuild {
 	report := &coorddpb.Rebuild{
-		Source:         chosen.Path,
-		Order:          r.Order,
-		Origin:         state.Origin,
-		Index:          state.Index,
-		Term:           state.Term,
-		Committed:      min(chosen.committed, state.Index),
-		Earlier:        r.earlier(chosen),
-		UnixMs:         r.Now().UnixMilli(),
-		ExpectedVoters: uint32(r.plan.Voters),
-		MarksEnd:       true,
-		FirstWriteMs:   cmp.Or(chosen.record.Predecessor.GetRebuild().GetFirstWriteMs(), state.contents.GetFirstWriteMs()),
+		Source:          chosen.Path,
+		Order:           r.Order,
+		Origin:          state.Origin,
+		Index:           state.Index,
+		Term:            state.Term,
+		Committed:       min(chosen.committed, state.Index),
+		Earlier:         r.earlier(chosen),
+		ReplacedEarlier: r.replacedEarlier(chosen),
+		UnixMs:          r.Now().UnixMilli(),
+		ExpectedVoters:  uint32(r.plan.Voters),
+		MarksEnd:        true,
 	}
 	for _, s := range r.sources {
 		if r.givesUp(chosen, s) && !slices.Contains(report.GivenUp, s.Origin) {

@@ -13,12 +13,17 @@ import (
 // maxChoices is the number of an archive's latest timelines, or of neighbours' snapshots, that a refusal lists.
 const maxChoices = 8
 
+// latestTimelines returns the timelines of an archive that a refusal lists.
+func (s *Source) latestTimelines() []*Source {
+	return s.timelines[max(len(s.timelines)-maxChoices, 0):]
+}
+
 // waysAround returns the next steps for a source with a problem. newest has the best usable sources.
 func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 	var steps []string
 	switch {
 	case len(s.timelines) > 0:
-		latest := s.timelines[max(len(s.timelines)-maxChoices, 0):]
+		latest := s.latestTimelines()
 		newest = slices.DeleteFunc(slices.Clone(newest), func(other *Source) bool { return slices.Contains(latest, other) })
 		steps = append(steps,
 			"Choose a state of the archive, and give up the writes that it lacks:"+string(listChoices(latest, all)),
@@ -56,6 +61,9 @@ func listChoices(choices, all []*Source) keytext.Layout {
 	var text, superseded string
 	for _, s := range choices {
 		d := s.describe(all)
+		if s.contents == nil && d.Contents != "" {
+			d.Contents += ", keys not counted"
+		}
 		lines := keytext.Sprintf("\n  %s", s.option())
 		for _, line := range append(breakAtCommas(d.Relation), d.Contents) {
 			if line != "" {

@@ -35,7 +35,7 @@ func chooseAmong(some, all []*Source) (*Source, error) {
 			}
 			text := keytext.Sprintf("%v may have the newest writes, but %s: %s.\n%s",
 				s, obstacle, s.Problem, waysAround(s, newest, all))
-			return nil, &Refusal{Guard: guardUnusable, Text: text, Source: s}
+			return nil, &Refusal{Guard: guardUnusable, Text: text, Source: s, choices: true}
 		}
 	}
 	if i := slices.IndexFunc(sources, (*Source).corrupt); i >= 0 {
@@ -53,9 +53,10 @@ func chooseAmong(some, all []*Source) (*Source, error) {
 		if !sameCluster(newest[0], newest[1]) {
 			why = "they belong to different clusters"
 		}
-		return nil, refuse(guardUndecided, "cannot tell whether %v or %v is right, because %s.\n"+
-			"Choose one, and give up the writes that only the others have:%s.\n"+
-			"`coordd backup open PATH` shows the keys of each", newest[0], newest[1], why, listChoices(newest, all))
+		text := keytext.Sprintf("cannot tell whether %v or %v is right, because %s.\n"+
+			"`coordd backup open PATH` shows the keys of each. Choose one, and give up the writes that only the others have:%s",
+			newest[0], newest[1], why, listChoices(newest, all))
+		return nil, &Refusal{Guard: guardUndecided, Text: text, choices: true}
 	}
 	return newest[0], nil
 }
@@ -68,15 +69,6 @@ func newestOf(sources []*Source) (newest []*Source) {
 		}
 	}
 	return newest
-}
-
-// inherited reports whether s is a snapshot from before a rebuild, and an intact source has begun with all its writes.
-func inherited(s *Source, all []*Source) bool {
-	return s.Kind == Snapshot && !s.openEnded && slices.ContainsFunc(all, func(heir *Source) bool {
-		began := heir.record.Predecessor.GetRebuild()
-		intact := heir.Problem == "" && !heir.Empty && !heir.corrupt()
-		return intact && heir.succeeds(s) && s.Index <= began.GetIndex() && s.Term <= began.GetTerm()
-	})
 }
 
 func coveredBy(s *Source, others []*Source) bool {

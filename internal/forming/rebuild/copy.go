@@ -130,7 +130,6 @@ func (r *rebuilding) askPeers(ctx context.Context) error {
 			r.passOverSnapshots(p.belongsTo)
 		}
 	}
-	r.checkGuess(peers)
 	original, _ := r.chooseOriginal() // decide returns the refusal
 	r.peers = slices.DeleteFunc(peers, func(p peer) bool {
 		// The settings may have an address of the source that its data lack.

@@ -27,6 +27,8 @@ type Description struct {
 	Contents string `json:"contents"`
 	// Superseded is set if it has no data, or if another source has all its writes.
 	Superseded bool `json:"superseded,omitempty"`
+	// Rank is the end of Relation, which compares the source with the others of its cluster.
+	Rank string `json:"-"`
 }
 
 // describeSources gives each source its description.
@@ -39,7 +41,7 @@ func (f *facts) describeSources() {
 // describe compares s with all sources, of which the first is the member's directory.
 func (s *Source) describe(all []*Source) Description {
 	if s.Empty {
-		return Description{Relation: "no data", Superseded: true}
+		return Description{Relation: "no data", Superseded: true, Rank: "no data"}
 	}
 	rank, superseded := s.rank(all)
 	traits := s.ancestry(all)
@@ -60,7 +62,7 @@ func (s *Source) describe(all []*Source) Description {
 	add(s.damagedWAL && s.Problem == "", "its WAL is damaged but no write is missing")
 	add(s.Running, "in use and not verified")
 	add(rank != "", rank)
-	d := Description{Relation: strings.Join(traits, ", "), Superseded: superseded}
+	d := Description{Relation: strings.Join(traits, ", "), Superseded: superseded, Rank: rank}
 	if s.Index != 0 {
 		d.Contents = s.Profile().String()
 	}
@@ -70,7 +72,7 @@ func (s *Source) describe(all []*Source) Description {
 // rank compares s with the other sources of its cluster. It returns "" if there are none.
 func (s *Source) rank(all []*Source) (text string, superseded bool) {
 	if inherited(s, all) {
-		return "superseded by that rebuild", true
+		return "superseded by the rebuild from its cluster", true
 	}
 	// A salvaged source stands for its directory.
 	peers := slices.DeleteFunc(slices.Clone(all), func(o *Source) bool { return o.Empty || !sameCluster(s, o) })
@@ -132,32 +134,46 @@ func (s *Source) owners(own *Source) string {
 	return "data of " + strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
-// ancestry describes how the cluster of s is related to the others. It returns nil if there are none.
-func (s *Source) ancestry(all []*Source) (traits []string) {
-	var timelines []*Source
+// ancestry names the cluster of s, and each recorded succession. It returns nil if all sources are of one cluster.
+func (s *Source) ancestry(all []*Source) []string {
+	known := slices.Clone(all)
 	for _, o := range all {
-		timelines = append(timelines, o.timelines...)
+		known = append(known, o.timelines...)
 	}
-	others := slices.DeleteFunc(slices.Concat(all, timelines), func(o *Source) bool {
-		return o == s || o.Empty || o.Index == 0 || sameCluster(s, o)
-	})
-	if len(others) == 0 || s.Index == 0 {
-		return nil
-	}
-	if s == all[0] || sameCluster(s, all[0]) {
-		traits = append(traits, "the current cluster of this member")
-	}
-	for _, other := range all {
-		made := other.record.Predecessor.GetRebuild()
-		when := timeText(time.UnixMilli(made.GetUnixMs()))
-		switch {
-		case made != nil && other.succeeds(s):
-			return append(traits, "the data from BEFORE the rebuild of "+when)
-		case made != nil && sameCluster(s, other):
-			return append(traits, "made by the rebuild of "+when)
+	var parent uint64
+	var heirs []string
+	var several bool
+	for _, o := range append(known, s) {
+		if o.Empty || o.Index == 0 {
+			continue
+		}
+		if o == s || sameCluster(s, o) {
+			parent = cmp.Or(parent, o.parent())
+			continue
+		}
+		several = true
+		if heir := originText(o.Origin); o.replaces(s) && !slices.Contains(heirs, heir) {
+			heirs = append(heirs, heir)
 		}
 	}
-	return append(traits, fmt.Sprintf("origin %016x", s.Origin))
+	if !several || s.Index == 0 {
+		return nil
+	}
+	traits := []string{originText(s.Origin)}
+	if parent != 0 {
+		traits = append(traits, "rebuilt from "+originText(parent))
+	}
+	if heirs != nil {
+		traits = append(traits, "REPLACED by "+strings.Join(heirs, " and "))
+	}
+	return traits
+}
+
+func originText(origin uint64) string {
+	if origin == 0 {
+		return "a cluster without an origin"
+	}
+	return fmt.Sprintf("origin %016x", origin)
 }
 
 func timeText(t time.Time) string { return t.Local().Format(spelling.TimeLayout) }

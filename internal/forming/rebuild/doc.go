@@ -10,7 +10,9 @@
 //   - Source: data from which a cluster can begin: a member's directory, a data file or snapshot, or the archive.
 //     It is judged by its contents. The file snapshots.go says which snapshots in a shared --backup-dir are sources.
 //   - Covers: one source covers another if it provably has all of its acknowledged writes. Only positions in the Raft
-//     log of one origin prove that. Times and revisions order nothing.
+//     log of one origin prove that. Times, revisions and names order nothing.
+//   - Succession: a record in a directory or in the archive that one cluster has taken the place of another. Only that
+//     lets a rebuild pass over the snapshots of a cluster that has run here.
 //   - Salvaged source: the intact WAL of a directory whose data file is damaged, together with a base. That is an
 //     intact earlier state, from another source or any timeline of the archive, which this WAL provably continues.
 //   - Explicit choice: the operator has named a source or a state, or asked for an undo. Only that gives up writes
@@ -29,7 +31,7 @@
 //     again.
 //   - Whoever must choose between two clusters sees the keys and times of both, as far as they are known. No advice
 //     prefers one of two unrelated clusters that both have writes.
-//   - A time can cause an objection, and can change the words of a refusal. It never chooses a source.
+//   - A time can cause an objection to a rejoin. It never chooses a source.
 //   - A rebuild cannot see stopped members on other machines. So each rejoin compares the files of its machine with
 //     the entry from which the cluster was made. After an undo, these are its kept files.
 //   - A state from before the cluster's first key takes both an explicit choice and --force.

@@ -63,7 +63,7 @@ func (f *facts) decide() (*Source, error) {
 	if chosen != nil {
 		return chosen, f.check(chosen)
 	}
-	if serves, ok := errors.AsType[*Refusal](f.checkAlone()); ok && serves.Guard == guardServes && offersChoices(err) {
+	if serves, ok := errors.AsType[*Refusal](f.checkAlone()); ok && serves.Guard == guardServes && ListsChoices(err) {
 		// Members in containers stop only with an order, and the plan prints that only for a choice.
 		return nil, refuse(guardServes, "%v.\nWith --dry-run, you can already choose the data: %v", serves, err)
 	}
@@ -71,15 +71,13 @@ func (f *facts) decide() (*Source, error) {
 	if signs := f.signsOfOthers(); len(signs) > 0 && !f.force {
 		// This refusal does not name --force, because the objections to the source are not known yet.
 		o := signs[0]
+		if ListsChoices(err) && f.successor != 0 {
+			// The choices describe both clusters.
+			o.sides = nil
+		}
 		err = refuse(o.guard, "%s: %s.%s\nIf %s, this remains: %v", o.reason, o.advice, indented(o.sides), o.unless, err)
 	}
 	return nil, cmp.Or(f.checkAlone(), err)
-}
-
-// offersChoices reports whether a refusal lists sources among which the operator must choose.
-func offersChoices(err error) bool {
-	refusal, ok := errors.AsType[*Refusal](err)
-	return ok && (refusal.Guard == guardUndecided || refusal.Guard == guardUnusable)
 }
 
 // check returns the refusal of a rebuild from a source. What a running member proves cannot be overridden: the

@@ -126,10 +126,10 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 // witnessesIn returns the snapshots of clusters that have run here. If there are none, the members may have new
 // addresses, as containers do, so this member's name has to do.
 func (m *Machine) witnessesIn(found sorted) []*Source {
-	if here := slices.Concat(found.own, found.replaced); len(here) > 0 && !found.moved {
+	if here := slices.Concat(found.own, found.replaced); len(here) > 0 {
 		return here
 	}
-	return slices.DeleteFunc(slices.Concat(found.own, found.neighbours), m.lacksName)
+	return slices.DeleteFunc(slices.Clone(found.neighbours), m.lacksName)
 }
 
 // listArchive sets the timelines, if there is an archive.

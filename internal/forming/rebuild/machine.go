@@ -169,6 +169,8 @@ type Refusal struct {
 	Text  string
 	// Source is the source whose Problem is part of Text, or nil.
 	Source *Source
+	// choices is set if Text lists the sources among which the operator must choose.
+	choices bool
 }
 
 // Error returns the reason and the next step.
@@ -183,6 +185,17 @@ func FoundNoCluster(err error) bool {
 	return ok && refusal.Guard == guardNoCluster
 }
 
+// ListsChoices reports whether err is a refusal that lists the sources among which the operator must choose.
+func ListsChoices(err error) bool {
+	refusal, ok := errors.AsType[*Refusal](err)
+	return ok && refusal.choices
+}
+
+// refuse returns a refusal. It lists choices if one of its arguments does.
 func refuse(g Guard, format string, args ...any) error {
-	return &Refusal{Guard: g, Text: keytext.Sprintf(format, args...)}
+	lists := func(arg any) bool {
+		cause, _ := arg.(error)
+		return ListsChoices(cause)
+	}
+	return &Refusal{Guard: g, Text: keytext.Sprintf(format, args...), choices: slices.ContainsFunc(args, lists)}
 }

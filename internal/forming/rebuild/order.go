@@ -106,9 +106,6 @@ func (r *rebuilding) order(chosen *Source) string {
 	if r.Use != "" && r.Use != string(Archive) {
 		// --use snapshot could mean a later file by then.
 		o.Use = r.explicit.Path
-	} else if r.plan.Moved && r.lacksName(chosen) {
-		// A waiter would not count it among its backups.
-		o.Use = chosen.Path
 	}
 	for _, s := range slices.Concat(r.sources, r.timelines, r.witnesses) {
 		o.Seen = max(o.Seen, s.Revision)

@@ -9,12 +9,17 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
+	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/disk/scratch"
 	"github.com/coordd/coordd/internal/tables/entrykind"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -77,6 +82,45 @@ func (s *Source) count(ctx context.Context) {
 	if s.Problem == "" && s.access != nil {
 		s.contents, _ = s.readContents(ctx, defaultCountLimits)
 	}
+}
+
+// Limits for counting the keys of an archive, since the cluster is down meanwhile.
+const (
+	maxReplayBytes = 512 << 20
+	maxReplayTime  = 20 * time.Second
+)
+
+// countArchive describes the keys of each state of the archive that a refusal may offer, by replaying it into a
+// temporary file. Those that exceed a limit or cannot be read stay unknown.
+func (r *rebuilding) countArchive(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxReplayTime)
+	defer cancel()
+	states := slices.Clone(r.sources)
+	for _, s := range r.sources {
+		states = append(states, s.latestTimelines()...)
+	}
+	for _, s := range states {
+		if s.Kind != Archive || s.Problem != "" || s.Empty || s.contents != nil {
+			continue
+		}
+		if size, known := r.sizeOf(ctx, s); known && size <= maxReplayBytes {
+			r.stage("counting the keys in " + s.Path)
+			s.contents, _ = r.replayedContents(ctx, s)
+		}
+	}
+}
+
+func (r *rebuilding) replayedContents(ctx context.Context, s *Source) (*peerpb.Contents, error) {
+	dir, remove, err := scratch.Dir("", "coordd-replay.*.part")
+	if err != nil {
+		return nil, err
+	}
+	defer remove()
+	state := &Source{dataFile: dataFile{data: filepath.Join(dir, "db")}}
+	if _, err := replay.Build(ctx, r.Archive, s.replay, state.data, replay.Options{}); err != nil {
+		return nil, err
+	}
+	return state.readContents(ctx, defaultCountLimits)
 }
 
 // readContents reads all rows, and applies all entries of the WAL.

@@ -61,7 +61,8 @@ type Plan struct {
 	Unread bool `json:"sources_unread,omitempty"`
 	// Name is the name of this machine for Options.On.
 	Name string `json:"name"`
-	// NameUnknown is set if Name is only that of the host, because the settings have none and the member runs.
+	// NameUnknown is set if Name is only that of the host, because the settings have none, and the member runs but has
+	// not answered. PeerURLs is empty then, unless the settings have an address.
 	NameUnknown bool      `json:"name_unknown,omitempty"`
 	DataDir     string    `json:"data_dir"`
 	WALDir      string    `json:"wal_dir,omitempty"`
@@ -75,8 +76,6 @@ type Plan struct {
 	Copy bool `json:"copy,omitempty"`
 	// OnSource is set if a new copy takes the directory and the address of a member of its source.
 	OnSource bool `json:"on_source,omitempty"`
-	// Moved is set if the chosen state is a scheduled snapshot that lacks this member's name or its addresses.
-	Moved bool `json:"moved,omitempty"`
 	// Sessions describes the end of the sessions. It is nil with Options.KeepLeases, and until the keys are known: a dry
 	// run reads those of a stopped data file, without the last entries of its WAL.
 	Sessions *sessions.Report `json:"sessions,omitempty"`
@@ -122,10 +121,12 @@ type rebuilding struct {
 	unusedUndo bool
 	// witnesses has the snapshots that can show that an order is spent.
 	witnesses []*Source
+	// addressUnknown is set if PeerURLs is only the default, because the member runs, which locks its data file.
+	addressUnknown bool
 	// checksum is for the receipt.
 	checksum string
-	// moved is the field of sorted.
-	moved bool
+	// obsolete has the newest snapshot of each cluster that was replaced earlier.
+	obsolete []*Source
 }
 
 // Rebuild replaces the member of a machine by the only member of a new cluster, which has the best available data.
@@ -203,6 +204,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 	}
 	r.sources = []*Source{r.own}
 	named := r.Name != ""
+	r.addressUnknown = r.own.Running && len(r.PeerURLs) == 0
 	if err := r.identify(r.own); err != nil {
 		return err
 	}
@@ -293,13 +295,18 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 			return cmp.Or(r.checkAlone(), err)
 		}
 	}
+	r.identifyRunning()
 	swap := newSwap(r.Dir, "rebuild", r.Now())
-	r.plan.PeerURLs = r.PeerURLs
 	r.plan.Sources = r.sources
 	r.plan.KeptBefore = slices.DeleteFunc(listKept(r.Dir), func(path string) bool {
 		return slices.ContainsFunc(r.sources, func(s *Source) bool { return s.Path == path })
 	})
 	chosen, err := r.decideVerified(ctx)
+	// A waiter repeats its attempt, and would download the archive each time.
+	if chosen == nil && ctx.Err() == nil && r.Order == "" {
+		r.countArchive(ctx)
+		chosen, err = r.decideVerified(ctx)
+	}
 	r.describeSources()
 	if chosen == nil {
 		err = r.withNeighbours(ctx, err, r.sources)
@@ -337,6 +344,24 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	}
 	r.plan.Outcome = Done
 	return nil
+}
+
+// identifyRunning adds the member's name and address to the plan. If the settings lack them, only the answer of a
+// running member shows them.
+func (r *rebuilding) identifyRunning() {
+	self := r.sources[0].self()
+	if self != nil && r.plan.NameUnknown {
+		r.Name = self.Name
+		r.plan.Name = r.label()
+		r.plan.NameUnknown = false
+	}
+	if self != nil && r.addressUnknown {
+		r.PeerURLs = self.PeerURLs
+		r.here = self.PeerURLs
+	}
+	if self != nil || !r.addressUnknown {
+		r.plan.PeerURLs = r.PeerURLs
+	}
 }
 
 // decideVerified decides until the result rests on verified files: the chosen one, or all that are said to form a
@@ -391,11 +416,11 @@ func (r *rebuilding) describe(chosen, state *Source) {
 		r.plan.Unseen = nil
 		r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), 1)
 	}
-	r.plan.Moved = r.moved && chosen.scheduled && !r.copies
 	r.plan.Alarmed = slices.Contains(slices.Collect(maps.Values(state.alarms)), 0)
 	r.plan.Running = nil
 	for _, p := range r.peers {
-		if index, _ := p.committed(); p.belongsTo(chosen) && !slices.Contains(r.PeerURLs, p.url) {
+		itself := slices.Contains(r.PeerURLs, p.url) || r.own.Running && p.peerInfo.GetMemberId() == uint64(r.own.id)
+		if index, _ := p.committed(); p.belongsTo(chosen) && !itself {
 			r.plan.Running = append(r.plan.Running, fmt.Sprintf("%v, at entry %d", p, index))
 		}
 	}

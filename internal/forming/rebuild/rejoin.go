@@ -60,12 +60,12 @@ type RejoinPlan struct {
 	Replaces string `json:"replaces,omitempty"`
 	// Loss describes the writes that only the old files or NewerSnapshots have.
 	Loss string `json:"lost_writes,omitempty"`
-	// LossIn has the files with these writes that are intact, under the paths that they have afterwards.
+	// LossIn has the files with these writes that are intact and have had keys, under the paths that they have afterwards.
 	LossIn []string `json:"lost_writes_in,omitempty"`
 	// Sides then describes these files and the cluster, in keys and times.
 	Sides []string `json:"sides,omitempty"`
 	Kept  []string `json:"kept,omitempty"`
-	// NewerSnapshots has the scheduled snapshots of this machine that are newer than the source of the cluster.
+	// NewerSnapshots has the scheduled snapshots of this machine that the rebuild of the cluster has missed.
 	NewerSnapshots []string `json:"newer_snapshots,omitempty"`
 	// Rights has those that only the old files have taken away. The cluster may never have had some of them.
 	Rights Rights `json:"rights,omitzero"`
@@ -177,7 +177,7 @@ func (r *rejoining) run(ctx context.Context) error {
 	r.plan.Kept = swap.keptPaths()
 	for _, s := range a.lossIn {
 		switch {
-		case s.Problem != "":
+		case s.Problem != "", s.keyless:
 		case s != r.own:
 			r.plan.LossIn = append(r.plan.LossIn, s.Path)
 		case len(r.plan.Kept) > 0:
@@ -303,24 +303,20 @@ func (r *rejoining) addNewerSnapshots(ctx context.Context, cluster peer) {
 		if r.plan.Loss != "" {
 			r.plan.Loss += ", and "
 		}
-		r.plan.Loss += fmt.Sprintf("any writes that only %v has, which is newer than the source of the rebuild", s)
+		r.plan.Loss += fmt.Sprintf("any writes that only %v has", s)
 		r.plan.NewerSnapshots = append(r.plan.NewerSnapshots, s.Path)
 	}
 }
 
-// missed reports whether a snapshot is newer than the source from which a cluster was rebuilt. That includes the
-// snapshot of another rebuild here, whose cluster has served and was lost, unless the operator has given it up.
+// missed reports whether a snapshot may have writes that the rebuild of a cluster has neither seen nor given up. That
+// includes the snapshot of another rebuild here, whose cluster has served and was lost.
 func (m *Machine) missed(s *Source, cluster peer) bool {
 	made := cluster.peerInfo.GetPredecessor().GetRebuild()
-	switch {
-	case s.Origin == made.Origin:
+	if s.Origin == made.Origin {
 		return s.Index > made.Index
-	case s.Origin == cluster.peerInfo.Origin, cluster.lineage().GaveUp(s.lineage()), !m.ranHere(s):
-		return false
 	}
-	// A rebuild raises the term. A cluster from before an empty start may have a higher term, too, but older writes.
-	ended := !s.Time.IsZero() && s.Time.UnixMilli() < made.FirstWriteMs
-	return s.Term > made.Term && s.Revision > 1 && !ended
+	settled := slices.Concat([]uint64{cluster.peerInfo.Origin}, made.GivenUp, made.ReplacedEarlier)
+	return !slices.Contains(settled, s.Origin) && m.ranHere(s) && s.Revision > 1
 }
 
 // wasReplica reports whether the data with which a cluster has begun had a read replica at this member's address, and

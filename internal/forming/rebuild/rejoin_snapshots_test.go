@@ -5,7 +5,6 @@ package rebuild
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
@@ -34,10 +33,7 @@ func TestRejoinNamesTheSnapshotOfALostRebuild(t *testing.T) {
 		"neighbour": {change: func(m *Machine, _ info) { m.Name = "other" }},
 		"serving":   {change: func(_ *Machine, i info) { i.Origin = lost.Origin }},
 		"given up":  {change: func(_ *Machine, i info) { i.Predecessor.Rebuild.GivenUp = []uint64{lost.Origin} }},
-		"ancestor":  {change: func(_ *Machine, i info) { i.Predecessor.Rebuild.Term = lost.Term + 1 }},
-		"before an empty start": {change: func(_ *Machine, i info) {
-			i.Predecessor.Rebuild.FirstWriteMs = lost.Time.Add(time.Hour).UnixMilli()
-		}},
+		"ancestor":  {change: func(_ *Machine, i info) { i.Predecessor.Rebuild.ReplacedEarlier = []uint64{lost.Origin} }},
 	} {
 		serving := rebuiltFrom(old, old.Index)
 		serving.Predecessor.Rebuild.Origin = old.Origin

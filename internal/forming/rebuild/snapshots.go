@@ -7,16 +7,13 @@ package rebuild
 //
 //   - A source, if another source has the same origin, or if its members show that its cluster ran here. That includes
 //     the cluster from before a wipe, so that the operator must choose.
-//   - Also a source, if nothing else shows a cluster of this machine, and it has a member of this name, or is of the
-//     only cluster in the directory. The machine may replace a lost one. That is a guess, so the plan warns of it.
-//   - Replaced, if its cluster ran here, but a rebuild or a restore has put that of a source, or of a later snapshot,
-//     in its place.
-//   - A neighbour's, otherwise.
+//   - Replaced, if its cluster ran here, but a record shows that the cluster of a source has taken its place.
+//   - A neighbour's, otherwise. A machine with a new address takes such a snapshot only if the operator chooses it.
 //
 // Only sources can be chosen, stop a rebuild, lose writes or be given up.
 //
-// A name shows only that a file is a scheduled snapshot, and when it was saved. If the contents are unreadable, the
-// name may also stop the rebuild, but it never chooses against the contents.
+// A name shows only that a file is a scheduled snapshot. If the contents are unreadable, the name may also stop the
+// rebuild, but it never chooses a source.
 
 import (
 	"cmp"
@@ -30,10 +27,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/disk/fstab"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
@@ -51,16 +46,20 @@ type PassedOver struct {
 	Older []string `json:"older,omitempty"`
 }
 
-// snapshotName matches the end of the name of a scheduled snapshot, and captures its cluster id, time and revision.
-var snapshotName = regexp.MustCompile(`([^-]*)-(\d{8}T\d{6}Z)-(\d+)\.db(\.unconfirmed)?$`)
+// snapshotName matches the end of the name of a scheduled snapshot, and captures its cluster id and its revision.
+var snapshotName = regexp.MustCompile(`([^-]*)-\d{8}T\d{6}Z-(\d+)\.db(\.unconfirmed)?$`)
 
 // addSnapshots adds the sources in --backup-dir, and carries out --use snapshot. It needs all other sources.
 func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	files, err := r.peekAll(ctx)
-	found := r.sortOut(files, r.withoutGuess(), r.timelines)
+	found := r.sortOut(files, r.sources, r.timelines)
 	current := found.own
-	if r.Use == string(Snapshot) && len(found.own) == 0 {
+	switch {
+	case r.Use != string(Snapshot) || len(found.own) > 0:
+	case len(found.replaced) > 0:
 		found.own, found.replaced = found.replaced, nil
+	case len(found.neighbours) == 1 && !slices.ContainsFunc(r.sources, hasData):
+		found.own, found.neighbours = found.neighbours, nil
 	}
 	var added []*Source
 	if err != nil {
@@ -77,7 +76,7 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 	}
 	r.moveArchiveBehind(added)
 	r.witnesses = r.witnessesIn(found)
-	r.moved = found.moved
+	r.obsolete = found.replaced
 	r.plan.PassedOver = PassedOver{
 		Neighbours: pathsOf(found.neighbours),
 		Replaced:   pathsOf(found.replaced),
@@ -93,32 +92,6 @@ func (r *rebuilding) addSnapshots(ctx context.Context) error {
 		r.explicit, err = chooseAmong(added, r.sources)
 	}
 	return r.withNeighbours(ctx, err, added)
-}
-
-// withoutGuess returns the sources, except for the unused result of a rebuild from a snapshot that was only guessed to
-// be this member's. That result would confirm the guess, and hide the right snapshots.
-func (r *rebuilding) withoutGuess() []*Source {
-	if result := r.sources[0]; result.builtFrom != nil {
-		if before, _ := readReceipt(r.Dir, result); before != nil && before.Plan.Moved {
-			return r.sources[1:]
-		}
-	}
-	return r.sources
-}
-
-// checkGuess passes over the snapshots that only a guess has made sources, if the running members in the
-// settings have the data of another cluster.
-func (r *rebuilding) checkGuess(peers []peer) {
-	survivors := slices.DeleteFunc(slices.Clone(peers), func(p peer) bool {
-		return !p.listed || p.waits || p.peerInfo.GetOrigin() == 0 || p.peerInfo.Unused || r.isBystander(p, r.own)
-	})
-	if !r.moved || r.copies || len(survivors) == 0 {
-		return
-	}
-	r.passOverSnapshots(func(s *Source) bool {
-		related := func(p peer) bool { return p.belongsTo(s) || p.replaces(s) }
-		return s.Problem == "" && !slices.ContainsFunc(survivors, related)
-	})
 }
 
 // addUnreadable adds a source for a snapshot, or for a directory of them, that cannot be read.
@@ -208,8 +181,6 @@ func lastWriteIn(b *backend.Backend) time.Time {
 // sorted has the files of --backup-dir that matter, as the comment of this file describes them.
 type sorted struct {
 	own, replaced, neighbours, unreadable []*Source
-	// moved is set if it is a guess that the files in own are those of this member.
-	moved bool
 }
 
 // older returns the files of the own and the replaced clusters, except for the newest of each.
@@ -239,22 +210,9 @@ func (m *Machine) sortOut(files, sources, timelines []*Source) (found sorted) {
 			found.neighbours = append(found.neighbours, s)
 		}
 	}
-	if len(found.own)+len(elsewhere) == 0 && !slices.ContainsFunc(sources, hasData) {
-		several := len(found.neighbours) > 1
-		foreign := func(s *Source) bool { return several && m.lacksName(s) }
-		elsewhere = slices.DeleteFunc(slices.Clone(found.neighbours), foreign)
-		found.neighbours = slices.DeleteFunc(found.neighbours, func(s *Source) bool { return !foreign(s) })
-		found.moved = len(elsewhere) > 0
-	}
 	known := slices.Concat(sources, found.own)
-	heirs := slices.DeleteFunc(slices.Concat(found.own, elsewhere), func(s *Source) bool {
-		// A directory or the archive has a record of the predecessor, which goes before the revision clock.
-		recorded := slices.ContainsFunc(sources, func(o *Source) bool { return o.Kind != Snapshot && sameCluster(o, s) })
-		// A cluster at the address of another member may be a copy for tests.
-		return recorded || !m.listedIn(s)
-	})
 	for _, s := range elsewhere {
-		if replaced(s, known) || slices.ContainsFunc(heirs, s.endedBefore) {
+		if replaced(s, known) {
 			found.replaced = append(found.replaced, s)
 		} else {
 			found.own = append(found.own, s)
@@ -325,13 +283,6 @@ func (m *Machine) ranHere(s *Source) bool {
 	})
 }
 
-// listedIn reports whether the members of a snapshot include this one.
-func (m *Machine) listedIn(s *Source) bool {
-	return slices.ContainsFunc(s.members, func(listed *member.Member) bool {
-		return listed.Name == m.Name && overlap(hostsOf(listed.PeerURLs...), hostsOf(m.PeerURLs...))
-	})
-}
-
 // lacksName reports whether no member of a snapshot has the name of this one.
 func (m *Machine) lacksName(s *Source) bool {
 	return !slices.ContainsFunc(s.members, func(listed *member.Member) bool { return listed.Name == m.Name })
@@ -346,71 +297,6 @@ func hostsOf(urls ...string) (hosts []string) {
 		hosts = append(hosts, text)
 	}
 	return hosts
-}
-
-// replaced reports whether a rebuild or a restore has put a cluster with usable data in the place of that of a
-// snapshot. Members never delete such snapshots, which would otherwise stop each later rebuild.
-func replaced(s *Source, known []*Source) bool {
-	return slices.ContainsFunc(known, func(heir *Source) bool {
-		usable := func(o *Source) bool { return sameCluster(o, heir) && hasData(o) && o.Problem == "" && !o.corrupt() }
-		parent := heir.replay.Snapshot.Parent
-		switch made := heir.record.Predecessor.GetRebuild(); {
-		case heir.record.Predecessor == nil && parent == 0, !slices.ContainsFunc(known, usable):
-			return false
-		case made != nil && heir.succeeds(s):
-			// Nobody has given up the writes of a snapshot that the rebuild has not seen.
-			return made.Earlier || s.Index <= made.Index && s.Term <= made.Term
-		case heir.lineage().Replaces(s.lineage()), parent != 0 && parent == s.Origin:
-			return true
-		}
-		// A record names only the last predecessor. But a rebuilt cluster begins above the revisions of all earlier ones,
-		// and one that replaces it begins above its own. A cluster that has begun empty since has low revisions, too, so
-		// the times must agree. If they do not, or are unknown, the operator chooses.
-		above := slices.ContainsFunc(known, func(o *Source) bool { return sameCluster(o, heir) && o.Revision > s.Revision })
-		last := s.Time
-		if last.IsZero() {
-			// A restored cluster saves its first snapshot before it has dated a write.
-			last = s.lastSign()
-		}
-		return above && !last.IsZero() && last.Before(heir.began())
-	})
-}
-
-// endedBefore reports whether the cluster of another snapshot was rebuilt or restored after the last sign of that of s.
-//
-// A snapshot names no predecessor. But a rebuilt cluster begins at the value of the revision clock, and writes more
-// slowly than that clock counts. A cluster that has begun empty stays far below the clock.
-func (s *Source) endedBefore(heir *Source) bool {
-	clock := apply.ShortClock
-	if heir.Revision >= protocol.FirstLongRevision {
-		clock = apply.LongClock
-	}
-	last := s.lastSign()
-	reached := clock.At(last)
-	// A revision may be ahead of the clock, so the times must agree.
-	return reached > 0 && heir.Revision > max(s.Revision, reached) && heir.lastSign().After(last)
-}
-
-// lastSign returns the latest time at which a scheduled snapshot shows its cluster to have run, or the zero time.
-func (s *Source) lastSign() time.Time {
-	if match := snapshotName.FindStringSubmatch(filepath.Base(s.Path)); match != nil {
-		if saved, err := time.Parse("20060102T150405Z", match[2]); err == nil && saved.After(s.Time) {
-			return saved
-		}
-	}
-	return s.Time
-}
-
-// began returns the earliest time that a source shows for its cluster, or the zero time.
-func (s *Source) began() time.Time {
-	unixMs := cmp.Or(s.record.Predecessor.GetRebuild().GetUnixMs(), s.contents.GetFirstWriteMs())
-	if w := s.replay.Window; w != nil && len(w.Snapshots) > 0 {
-		unixMs = w.Snapshots[0].UnixMs
-	}
-	if unixMs == 0 {
-		return time.Time{}
-	}
-	return time.UnixMilli(unixMs)
 }
 
 // claimsToBeNewer reports whether the name of an unreadable file has the cluster id of a source, and a higher revision
@@ -433,7 +319,7 @@ func namedIn(path string) (id string, revision int64) {
 		return "", 0
 	}
 	// A number that is too large becomes the highest one.
-	revision, _ = strconv.ParseInt(match[3], 10, 64)
+	revision, _ = strconv.ParseInt(match[2], 10, 64)
 	return match[1], revision
 }
 

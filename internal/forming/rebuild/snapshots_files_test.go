@@ -67,30 +67,8 @@ func TestSharedBackupDirectory(t *testing.T) {
 	}
 }
 
-// The plan has warned of another cluster's snapshot, so the operator adds the right one, and rebuilds again.
-func TestRepeatedCommandAfterAWrongGuess(t *testing.T) {
-	staging, _ := stoppedMember(t)
-	prod, _ := stoppedMember(t)
-	for first, use := range map[string]string{"": "snapshot", "snapshot": ""} {
-		o := Options{BackupDir: t.TempDir(), Use: first}
-		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
-		m.Name, m.PeerURLs = "prod", []string{"http://replacement:2380"}
-		saveAs(t, staging, o.BackupDir, 2030, "staging")
-		for _, want := range []Outcome{Done, AlreadyDone} {
-			if plan := must.Get(Rebuild(t.Context(), m, o))(t); plan.Outcome != want || !plan.Moved {
-				t.Fatalf("--use %q: got %s, want %s with a warning", use, plan.Outcome, want)
-			}
-		}
-		right := saveAs(t, prod, o.BackupDir, 2031, "prod")
-		o.Use = use
-		plan, err := Rebuild(t.Context(), m, o)
-		if err == nil && plan.Chosen.Path != right || err != nil && !strings.Contains(err.Error(), right) {
-			t.Errorf("--use %q neither takes nor offers %s: got %s from %v, %v", use, right, plan.Outcome, plan.Chosen, err)
-		}
-	}
-}
-
-func TestOwnSnapshotAtANewAddress(t *testing.T) {
+// The only snapshot may be a neighbour's, also if its member has the name of this one.
+func TestSnapshotFromAnotherAddressNeedsAChoice(t *testing.T) {
 	backups := t.TempDir()
 	d, _ := stoppedMember(t)
 	saved := saveAs(t, d, backups, 2030, "m1")
@@ -101,41 +79,62 @@ func TestOwnSnapshotAtANewAddress(t *testing.T) {
 		if found := must.Get(m.Backups(t.Context(), Options{BackupDir: backups}))(t); len(found) != witnesses {
 			t.Errorf("%s has the backups %v", name, found)
 		}
-		plan := must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups, DryRun: true}))(t)
-		if strings.Contains(plan.Order, "/use=") != (witnesses == 0) {
-			t.Errorf("%s gets the order %q", name, plan.Order)
+		_, err := Rebuild(t.Context(), m, Options{BackupDir: backups})
+		if guardOf(err) != guardNoData || !strings.Contains(err.Error(), "--use "+saved) {
+			t.Errorf("%s: got %v", name, err)
 		}
-		plan = must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups}))(t)
-		if plan.Chosen.Path != saved || !plan.Moved {
-			t.Errorf("%s takes %v, and warns: %v", name, plan.Chosen, plan.Moved)
+		plan := must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups, Use: "snapshot", DryRun: true}))(t)
+		if plan.Chosen.Path != saved || !strings.Contains(plan.Order, "/use=") {
+			t.Errorf("%s takes %v, with the order %q", name, plan.Chosen, plan.Order)
 		}
 	}
 }
 
-// A surviving member shows the cluster of this machine, so a snapshot that only has the right name is a neighbour's.
-func TestSurvivorGoesBeforeTheName(t *testing.T) {
-	backups := t.TempDir()
+// Three clusters have run here, one after another. The clocks of the rebuilds and the names of the files say that the
+// first one is the latest.
+func TestTwoRebuildsBeforeTheLossOfAllDisks(t *testing.T) {
+	o := Options{BackupDir: t.TempDir(), Force: true}
 	d, s := stoppedMember(t)
-	saved := saveAs(t, d, backups, 2030, "m1")
-	for name, c := range map[string]struct {
-		origin uint64
-		unused bool
-		use    string
-		want   Guard
-	}{
-		"other cluster": {origin: s.Origin + 1, want: guardNoData},
-		"same cluster":  {origin: s.Origin},
-		"unused":        {origin: s.Origin + 1, unused: true},
-		"chosen":        {origin: s.Origin + 1, use: saved},
-	} {
-		info := survivor(2, 1, false).peerInfo
-		info.Origin, info.Unused = c.origin, c.unused
-		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, info)
-		m.Name, m.PeerURLs = "m1", []string{"http://replacement:2380"}
-		_, err := Rebuild(t.Context(), m, Options{BackupDir: backups, Use: c.use, DryRun: true})
-		if guardOf(err) != c.want || (err != nil) != strings.Contains(fmt.Sprint(err), "--use "+saved) {
-			t.Errorf("%s: got %v, want %q", name, err, c.want)
+	machineIn := func(d datadir.Dir, year int) Machine {
+		m := machineAt(d, nil)
+		m.Name, m.PeerURLs = defaultName, s.self().PeerURLs
+		m.Now = func() time.Time { return time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC) }
+		return m
+	}
+	saved := []string{saveAs(t, d, o.BackupDir, 2090, defaultName)}
+	var version int64
+	for _, year := range []int{2050, 1990} {
+		must.Get(Rebuild(t.Context(), machineIn(d, year), o))(t)
+		version = putEmbedded(t, d)
+		saved = append(saved, saveAs(t, d, o.BackupDir, year, defaultName))
+	}
+	o.DryRun = true
+	// The record in the directory proves that both earlier clusters were replaced.
+	plan := must.Get(Rebuild(t.Context(), machineIn(d, 2027), o))(t)
+	if plan.Chosen.Path != d.Root || len(plan.PassedOver.Replaced) != 2 {
+		t.Errorf("with the directory, it takes %v, and passes over %+v", plan.Chosen, plan.PassedOver)
+	}
+
+	wiped := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+	o.DryRun = false
+	for _, o.Use = range []string{"", "snapshot"} {
+		_, err := Rebuild(t.Context(), machineIn(wiped, 2027), o)
+		for _, path := range saved {
+			if guardOf(err) != guardUndecided || !strings.Contains(err.Error(), "--use "+path) {
+				t.Fatalf("--use %q does not offer %s: %v", o.Use, path, err)
+			}
 		}
+	}
+	o.Use = saved[2]
+	must.Get(Rebuild(t.Context(), machineIn(wiped, 2027), o))(t)
+	if got := putEmbedded(t, wiped); got != version+1 {
+		t.Errorf("the key has version %d after %d", got, version)
+	}
+	// The choice is recorded, also across a further rebuild.
+	o.Use = ""
+	for year := range 2 {
+		must.Get(Rebuild(t.Context(), machineIn(wiped, 2028+year), o))(t)
+		putEmbedded(t, wiped)
 	}
 }
 

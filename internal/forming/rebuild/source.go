@@ -135,6 +135,8 @@ type archived struct {
 	contradicted []*Source
 	// replay is the plan for its state.
 	replay archive.Plan
+	// succession shows the restored clusters. It is zero for a timeline.
+	succession archive.Succession
 	// unread describes the entries that readLaterAccess could not read, or is empty.
 	unread string
 	// founded is the time of its first snapshot, if the cluster had no keys then.

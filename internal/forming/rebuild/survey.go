@@ -157,13 +157,12 @@ func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
 	if err != nil {
 		return err
 	}
-	succession, err := r.Archive.Succession(ctx)
-	if err != nil {
+	if s.succession, err = r.Archive.Succession(ctx); err != nil {
 		return err
 	}
 	r.listTimelines(catalog, s.Path)
 	if r.own.Origin != 0 {
-		if later := succession.Successors(r.own.Origin, nil); len(later) > 0 {
+		if later := s.succession.Successors(r.own.Origin, nil); len(later) > 0 {
 			r.successor = later[0].Origin
 		}
 	}
@@ -177,7 +176,7 @@ func (r *rebuilding) readArchive(ctx context.Context, s *Source) error {
 }
 
 // addNewerTimelines adds the end of each timeline that reaches beyond a directory of its cluster, unless that is the
-// archive's newest state already. After an empty start or a rebuild, it may have writes that this machine has missed.
+// archive's newest state already. After a rebuild, it may have writes that this machine has missed.
 func (r *rebuilding) addNewerTimelines(ctx context.Context) error {
 	for _, s := range slices.Backward(r.timelines) {
 		listed := slices.ContainsFunc(r.sources, func(other *Source) bool {

@@ -32,8 +32,7 @@ and restart them. Remove it when they have joined.
 The sources are this member's directory, those of --from, the archive of --backup-url, and the newest snapshot in
 --backup-dir. The command takes the newest if it can prove which that is. Otherwise it lists your choices.
 A snapshot counts if its contents show the cluster of another source, this member's name and address, or a member at
-another address in the settings. If nothing else shows a cluster of this machine, the name is enough.
-An empty machine also takes the only cluster in --backup-dir, whatever its names. The plan warns of both guesses.
+another address in the settings. Otherwise, as on a machine with a new address, choose it with --use.
 A tar or zip file with a member's directory counts as that directory.
 If a data file is damaged, it keeps the writes in the WAL, by replaying them onto another source.
 To go back to an earlier state, choose it with --at, --rev, --position or --use. The revision always rises.

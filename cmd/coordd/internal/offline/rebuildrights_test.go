@@ -50,12 +50,16 @@ func TestRejoinPrintsRights(t *testing.T) {
 	p := &rebuild.RejoinPlan{}
 	right := rebuild.Right{Kind: rebuild.DeletedUser, User: "al", Text: "al is back", Steps: []string{"step"}}
 	p.Rights = rebuild.Rights{Regained: []rebuild.Right{right}, UnlistedIn: []string{"old"}}
+	w := new(output.Lines)
 	for _, p.Outcome = range []rebuild.Outcome{rebuild.Planned, rebuild.Done} {
-		w := new(output.Lines)
 		rejoinView(p, nil, false).Simple(w)
-		text := w.String()
-		if !strings.Contains(text, "al is back: step") || !strings.Contains(text, "backup open old") {
-			t.Errorf("%v: got %q", p.Outcome, text)
+	}
+	preview := new(output.Lines)
+	p.Outcome = rebuild.Planned
+	rejoinView(p, nil, true).Simple(preview)
+	for _, text := range []string{w.String(), preview.String()} {
+		if strings.Count(text, "al is back: step") != 1 || strings.Count(text, "backup open old") != 1 {
+			t.Errorf("got %q", text)
 		}
 	}
 }

@@ -20,11 +20,15 @@ const listedPaths = 2
 
 // printSources prints the sources, the superseded ones last, and what was not compared with them. refusal may be nil.
 func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal error) {
-	w.Line("Sources on %s:", p.Name)
+	if p.NameUnknown {
+		w.Line("Sources:")
+	} else {
+		w.Line("Sources on %s:", p.Name)
+	}
 	for _, superseded := range []bool{false, true} {
 		for _, s := range p.Sources {
 			if s.Description.Superseded == superseded {
-				printSource(w, s, refusal)
+				printSource(w, s, p.Chosen, refusal)
 			}
 		}
 	}
@@ -36,14 +40,8 @@ func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal e
 	if older := slices.Concat(p.KeptBefore, p.PassedOver.Replaced); len(older) > 0 {
 		w.Filled("  ", "    ", sentence("Not compared, unless --from names them:", somePaths(older))...)
 	}
-	// A snapshot names no predecessor, and other sources name only the last one. So the clocks may have decided which
-	// cluster has replaced the others.
-	if len(p.PassedOver.Replaced) > 0 && takesNewest(o) && p.Chosen != nil {
-		w.Line("  Warning: those snapshots seem to be of replaced clusters. If a clock was wrong at an earlier")
-		w.Line("  rebuild or restore, one of them may have the newest data. If in doubt, add each with --from.")
-	}
-	// A plan that takes the newest data has no use for them.
-	if older := p.PassedOver.Older; len(older) > 0 && (refusal != nil || o.Use != "") {
+	// They help only if the chosen source is refused, or if the cluster still serves.
+	if older := p.PassedOver.Older; len(older) > 0 && refusal != nil && p.Chosen != nil {
 		w.Filled("  ", "    ", sentence("Older snapshots for --use:", somePaths(older))...)
 	}
 	if others := p.PassedOver.Neighbours; len(others) > 0 {
@@ -53,23 +51,31 @@ func printSources(w *output.Lines, p *rebuild.Plan, o rebuild.Options, refusal e
 	if unreadable := p.PassedOver.Unreadable; len(unreadable) > 0 {
 		w.Filled("  ", "    ", sentence("Unreadable, and so not compared:", somePaths(unreadable))...)
 	}
-	w.Line("")
 }
 
 // takesNewest reports whether the command is left to find the newest source, or the newest snapshot.
 func takesNewest(o rebuild.Options) bool { return o.Use == "" || o.Use == string(rebuild.Snapshot) }
 
-// printSource prints one source. It does not repeat a problem that the refusal describes.
-func printSource(w *output.Lines, s *rebuild.Source, refusal error) {
+// printSource prints one source, in full only if it matters for the decision. It does not repeat what the refusal
+// describes: the choices if nothing is chosen, or the problem of a source.
+func printSource(w *output.Lines, s, chosen *rebuild.Source, refusal error) {
 	const indent = "    "
+	d := s.Description
+	switch {
+	case chosen != nil && chosen.Kind == s.Kind && chosen.Path == s.Path, s.Problem != "":
+	case d.Superseded:
+		d = rebuild.Description{Relation: d.Rank}
+	case chosen == nil && rebuild.ListsChoices(refusal):
+		d = rebuild.Description{Relation: "see below"}
+	}
 	head := fmt.Sprintf("%-9s  %s", s.Kind, s.Path)
-	if s.Description.Relation != "" {
-		w.Filled("  ", indent, append([]string{head + ":"}, strings.SplitAfter(s.Description.Relation, ", ")...)...)
+	if d.Relation != "" {
+		w.Filled("  ", indent, append([]string{head + ":"}, strings.SplitAfter(d.Relation, ", ")...)...)
 	} else {
 		w.Line("  %s", head)
 	}
-	if s.Description.Contents != "" {
-		w.Line("%s%s", indent, s.Description.Contents)
+	if d.Contents != "" {
+		w.Line("%s%s", indent, d.Contents)
 	}
 	if r, ok := errors.AsType[*rebuild.Refusal](refusal); ok && r.Source == s {
 		w.Line("%sPROBLEM: see the error", indent)

@@ -78,25 +78,21 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 	if p.LittleSpace {
 		w.Line("  The disk may be too small for the writes since the archive's snapshot. Make room on it first.")
 	}
-	urls := strings.Join(p.PeerURLs, ",")
-	w.Filled("  ", "  ", fmt.Sprintf("Make %s at %s the only member of a new cluster.", p.Name, urls),
-		sessionStep(v.flags.options.KeepLeases))
+	who := p.Name
+	if p.NameUnknown {
+		who = "this member"
+	}
+	if len(p.PeerURLs) > 0 {
+		who += " at " + strings.Join(p.PeerURLs, ",")
+	}
+	w.Filled("  ", "  ", fmt.Sprintf("Make %s the only member of a new cluster.", who), sessionStep(v.flags.options.KeepLeases))
 	if p.Copy {
 		w.Line("  That cluster is a copy for staging or tests, which does not replace its source.")
 	}
-	if len(p.Kept) > 0 {
-		w.Filled("  ", "  ", sentence("Keep the old files in", p.Kept)...)
-	}
+	printKept(w, p, "  ")
 	if p.OnSource {
 		w.Line("WARNING: this machine has a member of the copied cluster, and the copy takes its address.")
 		w.Line("Clients of that cluster would then read and write the copy. Unless this machine is retired, use another one.")
-	}
-	if p.Moved {
-		w.Line("WARNING: this snapshot has no member %s at this address. If several clusters share --backup-dir,", p.Name)
-		w.Line("check that the snapshot is one of yours.")
-	}
-	if len(p.Writes) == 0 {
-		w.Line("No source shows a write that the new cluster lacks.")
 	}
 	v.warnings(w, p)
 	if o := v.flags.options; len(p.Unseen) > 0 && o.Undo {
@@ -109,29 +105,33 @@ func (v *rebuildView) plan(w *output.Lines, p *rebuild.Plan) {
 		w.Line("Another machine may have a newer snapshot. For the newest data, compare the plans of all machines.")
 	}
 	printClaims(w, p.Sessions)
-	w.Line("A lock that was granted in a lost write can get a second holder.")
-	w.Line("Stop lock holders that do not use fencing tokens before you start the member.")
+	w.Line("Stop lock holders that do not use fencing tokens: a lock from a lost write can get a second holder.")
 	if v.flags.dryRun {
-		w.Line("Nothing was changed. To go on, stop all members, and repeat the command here without --dry-run")
-		name := keytext.Command(p.Name)
-		if p.NameUnknown {
-			name = "and the member's name"
-		}
-		if p.Order == "" {
-			w.Line("(in a script: --yes --on %s).", name)
-			if p.IgnoresOrders {
-				w.Line("There is no order for containers, because this directory has etcd's files, data of release 0.1,")
-				w.Line("or restored data that have never had a leader. The member would serve those despite any order.")
-			} else if v.flags.unlikeStart {
-				w.Line("There is no order for containers, because a member's start does not unpack files, and takes its")
-				w.Line("archive, --backup-dir and number of voters from its settings. For an order, unpack the source,")
-				w.Line("and omit the flags that differ from these settings.")
-			}
-			return
-		}
-		w.Line("(in a script: --yes --on %s). In containers, restart all members with this order in --rebuild:", name)
-		w.Line("  %s", p.Order)
+		v.afterDryRun(w, p)
 	}
+}
+
+// afterDryRun prints the next step after a preview.
+func (v *rebuildView) afterDryRun(w *output.Lines, p *rebuild.Plan) {
+	if p.IgnoresOrders {
+		w.Line("There is no order for containers, because this directory has etcd's files, data of release 0.1,")
+		w.Line("or restored data that have never had a leader. The member would serve those despite any order.")
+	} else if v.flags.unlikeStart {
+		w.Line("There is no order for containers, because a member's start does not unpack files, and takes its")
+		w.Line("archive, --backup-dir and number of voters from its settings. For an order, unpack the source,")
+		w.Line("and omit the flags that differ from these settings.")
+	}
+	name := keytext.Command(p.Name)
+	if p.NameUnknown {
+		name = "and the member's name"
+	}
+	w.Line("Nothing was changed. To go on, stop all members, and repeat the command here without --dry-run")
+	if p.Order == "" {
+		w.Line("(in a script: --yes --on %s).", name)
+		return
+	}
+	w.Line("(in a script: --yes --on %s). In containers, restart all members with this order in --rebuild:", name)
+	w.Line("  %s", p.Order)
 }
 
 // sentence returns the parts of a sentence that ends with a list.
@@ -178,8 +178,13 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 	}
 }
 
+// result prints what the plan has not shown, and then the next steps.
 func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
+	if v.shown == nil {
+		printKept(w, p, "")
+	}
 	v.warnings(w, p)
+	printClaims(w, p.Sessions)
 	if p.Outcome == rebuild.AlreadyDone {
 		w.Line("Nothing was changed, because an earlier run has finished.")
 	}
@@ -187,40 +192,55 @@ func (v *rebuildView) result(w *output.Lines, p *rebuild.Plan) {
 		w.Line("This run has not read the sources. If they now have other data, choose them with other flags,")
 		w.Line("such as --use with a new path. That rebuilds again.")
 	}
-	w.Line("\nRebuilt %s from %v, with the keys of revision %d.", p.DataDir, p.Chosen, p.Chosen.Revision)
-	printKept(w, p)
-	if len(p.Writes) > 0 {
-		if hasKeysToCopy(p) {
-			printCopyBack(w, p.Replaced, p.WALDir)
-		}
-		w.Line("If other machines have lost writes, too, `coordd rejoin` there says how to copy them back.")
-	}
+	w.Line("")
+	w.Filled("", "", fmt.Sprintf("Rebuilt %s from %v,", p.DataDir, p.Chosen),
+		fmt.Sprintf("with the keys of revision %d.", p.Chosen.Revision))
 	printEnded(w, p.Sessions)
-	w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
+	steps := [][]string{{startStep}}
 	if p.Alarmed {
-		w.Line("A client has raised the alarm CORRUPT, so it refuses requests until you run `coordd alarm disarm`.")
+		steps = append(steps, []string{"Run `coordd alarm disarm`, because a client has raised the alarm CORRUPT."})
 	}
 	if len(p.Others) > 0 || p.Voters > 1 {
-		w.Line("Then, on each other machine or its replacement: stop the member, run `coordd rejoin`, and start it.")
-		w.Line("An empty machine whose settings lack this member needs this member's client address in --endpoints.")
+		steps = append(steps, []string{
+			"On each other machine or its replacement, stop the member, run `coordd rejoin`, and start it.",
+			"If an empty machine's settings lack this member, add its client address as --endpoints.",
+		})
 	}
-	if len(p.Others) > 0 {
-		w.Filled("", "  ", sentence("The other members were", p.Others)...)
+	if len(p.Writes) > 0 && hasKeysToCopy(p) {
+		steps = append(steps, copyBackStep(p.Replaced, p.WALDir))
+	}
+	printSteps(w, steps)
+}
+
+const startStep = "Start this member with its usual settings (with the packages: systemctl start coordd)."
+
+// printSteps prints the next steps, each of which has one or more lines.
+func printSteps(w *output.Lines, steps [][]string) {
+	if len(steps) == 1 {
+		w.Line("Next: %s", steps[0][0])
+		return
+	}
+	w.Line("Next:")
+	for i, lines := range steps {
+		w.Line("  %d. %s", i+1, lines[0])
+		for _, line := range lines[1:] {
+			w.Line("     %s", line)
+		}
 	}
 }
 
 // printKept names the old files. After a rebuild over an unused result, an undo needs those of the first command.
-func printKept(w *output.Lines, p *rebuild.Plan) {
-	const keep = "Keep them for `coordd rebuild --undo`."
+func printKept(w *output.Lines, p *rebuild.Plan, indent string) {
+	const keep = "Keep the old files for --undo in"
 	if len(p.Kept) > 0 && p.Kept[0] == p.Replaced {
-		w.Filled("", "", append(sentence("The old files are in", p.Kept), keep)...)
+		w.Filled(indent, indent, sentence(keep, p.Kept)...)
 		return
 	}
 	if p.Replaced != "" {
-		w.Filled("", "", "The old files are in "+p.Replaced+".", keep)
+		w.Filled(indent, indent, keep, p.Replaced+".")
 	}
 	if len(p.Kept) > 0 {
-		w.Filled("", "", sentence("The files that this command has set aside are in", p.Kept)...)
+		w.Filled(indent, indent, sentence("Keep the unused files in", p.Kept)...)
 	}
 }
 
@@ -232,15 +252,14 @@ func hasKeysToCopy(p *rebuild.Plan) bool {
 	return p.Replaced != "" && old.Problem == "" && !old.Empty && old.Path != p.Chosen.Path
 }
 
-// printCopyBack names the command that brings back keys that only the kept files have. walDir is the member's
-// separate directory for the WAL, or empty.
-func printCopyBack(w *output.Lines, kept, walDir string) {
-	wal := walDirFlag(walDir)
-	w.Line("When the cluster serves, this lists the keys that only the old files have, and can copy them back:")
-	w.Line("  coordd revert '' --prefix --only-missing --from-snapshot %s%s", keytext.Command(kept), wal)
-	w.Line("Add your usual --endpoints and credentials. The list includes keys that were deleted on purpose.")
-	w.Line("It copies no deletions, users, roles, quotas or leases. To look at those:")
-	w.Line("  coordd backup open %s%s", keytext.Operands(kept), wal)
+// copyBackStep returns the step that brings back keys that only the kept files have. walDir is the member's separate
+// directory for the WAL, or empty.
+func copyBackStep(kept, walDir string) []string {
+	return []string{
+		"To list the keys that the cluster lacks, and copy them back, run with your usual --endpoints:",
+		"  coordd revert '' --prefix --only-missing --from-snapshot " + keytext.Command(kept) + walDirFlag(walDir),
+		"That includes keys that were deleted on purpose, and no deletions, users, quotas or leases.",
+	}
 }
 
 // walDirFlag returns the end of a command that reads a member's files, if the member has a separate WAL.

@@ -46,6 +46,7 @@ func afterLostQuorum() *rebuild.Plan {
 					"superseded by the directory",
 				Contents:   keys.String(),
 				Superseded: true,
+				Rank:       "superseded by the directory",
 			},
 		}, own, {
 			Kind: rebuild.Archive,
@@ -54,6 +55,7 @@ func afterLostQuorum() *rebuild.Plan {
 				Relation:   "up to entry 12345670, superseded by the directory",
 				Contents:   lineage.Profile{Founded: time.UnixMilli(1e12), Written: time.UnixMilli(2e12)}.String(),
 				Superseded: true,
+				Rank:       "superseded by the directory",
 			},
 		}},
 		Chosen:     own,
@@ -87,8 +89,8 @@ func TestPlanAndResultFitOneScreen(t *testing.T) {
 	} {
 		text := printed(p)
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-		if len(lines) > 25 || slices.ContainsFunc(lines, func(line string) bool { return len(line) > 100 }) {
-			t.Errorf("this exceeds 25 lines of 100 columns:\n%s", text)
+		if len(lines) > 20 || slices.ContainsFunc(lines, func(line string) bool { return len(line) > 100 }) {
+			t.Errorf("this exceeds 20 lines of 100 columns:\n%s", text)
 		}
 		rest := text
 		for _, want := range wanted {
@@ -128,7 +130,7 @@ func TestSecondRebuildNamesTheFilesFromBeforeTheFirst(t *testing.T) {
 	p.Kept = []string{secondKept}
 	p.Writes = []string{"some"}
 	p.Sources = []*rebuild.Source{{Path: p.DataDir, Problem: "unused"}, {Path: firstKept}}
-	for _, want := range []string{"The old files are in " + firstKept, "--from-snapshot " + firstKept} {
+	for _, want := range []string{"for --undo in " + firstKept, "--from-snapshot " + firstKept} {
 		if text := printed(p); !strings.Contains(text, want) {
 			t.Errorf("%q is missing:\n%s", want, text)
 		}

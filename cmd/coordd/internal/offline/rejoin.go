@@ -26,7 +26,7 @@ before it acts.
   3. Start the member with its usual settings. It then joins only that cluster. A read replica stays one.
 
 The command refuses if this machine has writes that the cluster lacks, unless the rebuild has given them up.
-It names a snapshot in --backup-dir that is newer than the source of the rebuild.
+It names a snapshot in --backup-dir that may have such writes.
 On a member of the serving cluster, it changes nothing.
 
 It looks for the cluster at the addresses in the member's settings and data, and at --endpoints. Without --join, a
@@ -135,18 +135,11 @@ func rejoinView(p *rebuild.RejoinPlan, err error, dryRun bool) output.View {
 					p.DataDir, p.Via)
 				w.Line("To leave that cluster for another one, stop all its members, and name the other with --endpoints.")
 			case p.Outcome != rebuild.Planned:
-				w.Line("%s is ready to join the cluster of %s.", p.DataDir, p.Via)
-				for _, kept := range p.LossIn {
-					printCopyBack(w, kept, p.WALDir)
-				}
-				for _, snapshot := range p.NewerSnapshots {
-					printCopyBack(w, snapshot, "")
-				}
-				printRejoinRights(w, p)
-				w.Line("Next: start this member with its usual settings (with the packages: systemctl start coordd).")
+				printRejoinResult(w, p)
 			default:
 				printRejoinPlan(w, p)
 				if dryRun {
+					printRejoinRights(w, p)
 					w.Line("Nothing was changed. To go on, stop this member, and repeat the command without --dry-run.")
 				}
 			}
@@ -176,6 +169,18 @@ func printRejoinPlan(w *output.Lines, p *rebuild.RejoinPlan) {
 	for _, side := range p.Sides {
 		w.Line("  %s", side)
 	}
+}
+
+// printRejoinResult prints the rights, whose commands name the kept files, and then the next steps.
+func printRejoinResult(w *output.Lines, p *rebuild.RejoinPlan) {
 	printRejoinRights(w, p)
-	w.Line("")
+	w.Line("%s is ready to join the cluster of %s.", p.DataDir, p.Via)
+	steps := [][]string{{startStep}}
+	for _, kept := range p.LossIn {
+		steps = append(steps, copyBackStep(kept, p.WALDir))
+	}
+	for _, snapshot := range p.NewerSnapshots {
+		steps = append(steps, copyBackStep(snapshot, ""))
+	}
+	printSteps(w, steps)
 }

@@ -28,7 +28,6 @@ func printEnded(w *output.Lines, r *sessions.Report) {
 	if r != nil && r.Ended > 0 {
 		w.Line("Ended %s. Their keys expire one TTL after the start.", english.Plural(r.Ended, "session", ""))
 	}
-	printClaims(w, r)
 }
 
 // printClaims names the locks and claims that do not become free soon. r may be nil.
