@@ -138,6 +138,7 @@ func TestOnlyVotersFinishARebuild(t *testing.T) {
 	c.AwaitLevel(t)
 	m1, m2, m3 := c.Members[0], c.Members[1], c.Members[2]
 	asRoot := func(args ...string) []string { return append(args, "--endpoints", m1.ClientURL, "--user", "root:pw") }
+	put(t, c.Native(t, 0), "k", "v")
 	run(t, nil, "user", "add", "root:pw", "--endpoints", m1.ClientURL)
 	run(t, nil, "auth", "enable", "--endpoints", m1.ClientURL)
 	c.Kill()
