@@ -32,6 +32,10 @@ import (
 // build creates the new member in the staged directories.
 func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.Dir) error {
 	path := filepath.Join(staged.Snap(), layout.RebuiltData)
+	clock := r.Clock
+	if clock == "" && chosen.Kind == Snapshot {
+		clock = apply.DefaultClock(chosen.file)
+	}
 	state, err := r.writeData(ctx, chosen, path)
 	if err != nil {
 		return err
@@ -50,7 +54,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	if err := r.raise(path, state.Revision); err != nil {
 		return err
 	}
-	ended, err := r.endSessions(ctx, path)
+	ended, err := r.endSessions(ctx, path, clock)
 	if err != nil {
 		return err
 	}
@@ -58,7 +62,7 @@ func (r *rebuilding) build(ctx context.Context, chosen *Source, staged datadir.D
 	n := datadir.Founder(self.ID, []member.Member{self})
 	n.Fill = func(to string) error { return os.Rename(path, to) }
 	n.Successor = !ended.Final
-	n.Clock = r.Clock
+	n.Clock = clock
 	if err := r.planCopy(state, staged); err != nil {
 		return err
 	}

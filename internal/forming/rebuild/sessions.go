@@ -4,16 +4,17 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/forming/sessions"
 )
 
 // endSessions ends the sessions in the new data file, unless the operator keeps them, and adds that to the plan.
-func (r *rebuilding) endSessions(ctx context.Context, path string) (sessions.Report, error) {
+func (r *rebuilding) endSessions(ctx context.Context, path string, clock apply.Clock) (sessions.Report, error) {
 	if r.KeepLeases {
 		return sessions.Report{}, nil
 	}
 	beginPass()
-	report, err := sessions.End(ctx, path, sessions.Options{Now: r.Now(), Clock: r.Clock})
+	report, err := sessions.End(ctx, path, sessions.Options{Now: r.Now(), Clock: clock})
 	if err != nil {
 		return report, fmt.Errorf("cannot end the sessions: %w", err)
 	}

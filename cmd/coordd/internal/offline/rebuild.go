@@ -99,7 +99,7 @@ func NewRebuild(s *Settings) *cobra.Command {
 	f.StringVar(&o.url, "backup-url", "", "URL or directory of the archive (default that in the member's settings)")
 	f.StringVar(&o.backupDir, "backup-dir", "", "directory of the scheduled snapshots (default that in the member's settings)")
 	f.StringVar(&o.digits, "revision-digits", "", "16 if clients have seen revisions of 16 digits that no source shows; "+
-		"14 for data of etcd whose clients round larger numbers")
+		"14 for data of format level 1 whose clients round larger numbers")
 	f.String("secret-file", "", "file with the secret of the cluster, if the member's settings name none")
 	return c
 }
