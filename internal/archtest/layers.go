@@ -209,7 +209,7 @@ var alsoAllowed = []edge{
 	{from: []string{"datadir"}, to: []string{"apply"}, exact: true, why: "a new member begins with a machine"},
 	{
 		from:  []string{"snapshot"},
-		to:    []string{"apply", "datadir"},
+		to:    []string{"apply", "datadir", "internal/forming/sessions"},
 		exact: true,
 		why:   "a snapshot is read as a machine, and restored to a data directory",
 	},
@@ -228,7 +228,7 @@ var alsoAllowed = []edge{
 	{from: []string{"internal/forming/sessions"}, to: []string{"apply"}, exact: true, why: "it changes the keys and leases of a machine"},
 	{
 		from:  []string{"recovery"},
-		to:    []string{"apply", "datadir"},
+		to:    []string{"apply", "datadir", "internal/forming/sessions"},
 		exact: true,
 		why:   "the entries of a stopped member are applied, and a new member begins with the result",
 	},
