@@ -61,6 +61,34 @@ var breaks = []intendedBreak{
 			{"tests/manual/go_test.go", ranTwice, ranOnce},
 		},
 	},
+	{
+		// The tests of the two procedures go with them. That manual also tests the rebuild, which replaces both.
+		step:  "`coordd recover` is gone",
+		gone:  []string{},
+		edits: []edit{{"tests/manual/secret_test.go", ` "voters lost": loseAllVoters,`, ""}},
+	},
+	{
+		step:  "`backup restore` only writes snapshots",
+		gone:  []string{},
+		edits: []edit{{"tests/manual/secret_test.go", `"restore to a time": restoreToATime,`, ""}},
+	},
+	{
+		step: "`snapshot restore` refuses the settings",
+		edits: []edit{{
+			"tests/manual/secret_test.go",
+			`strings.Replace(flags, "coordd", "--", 1), 1),`,
+			`"--name m1 --initial-advertise-peer-urls https://10.0.0.1:2380 --initial-cluster m1=https://10.0.0.1:2380,` +
+				`m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 "+strings.Replace(flags, "coordd", "--", 1), 1),`,
+		}},
+	},
+	{step: "A cluster no longer begins empty"},
+	{step: "`snapshot restore`, `--force-new-cluster` and an `import`"},
+	{step: "Files that etcd or release 0.1 wrote"},
+	{step: "`rebuild` no longer chooses a snapshot"},
+	{step: "A rebuilt cluster no longer invites"},
+	{step: "A member at a new address votes"},
+	{step: "A new member at another address"},
+	{step: "`snapshot.Restoring` has no field"},
 	{step: "`revert` and the console's undo skip keys", gone: []string{"coordd revert --skip-leased"}},
 	{step: "`Watch` without a revision waits"},
 	{step: "A keeper's `Done` closes"},
