@@ -113,7 +113,7 @@ func TestRebuildAfterEmptyStart(t *testing.T) {
 	put(t, c.Native(t), "k", "accident")
 	awaitArchived(t, c)
 	m.Stop()
-	refused(t, "they belong to different clusters", rebuildOn(m)...)
+	refused(t, "several clusters in the archive have a newest state", rebuildOn(m)...)
 	refusal := cluster.Run(t, waitTimeout, rebuildOn(m)...).Stderr
 	choices := regexp.MustCompile(`(?m)^  --position (\S+)$`).FindAllStringSubmatch(refusal, -1)
 	if len(choices) < 2 {
