@@ -37,7 +37,7 @@
 //     lost their disks.
 //   - Namesake: a cluster that does not conflict, but has a member with both the name and the present address of one of
 //     ours. It may have been built to replace our cluster, or be a neighbour on a reused machine.
-//   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
+//   - Successor: a cluster that a rebuild, a restore or --force-new-cluster has made of the data of its predecessor.
 //     If they share an archive, the later clusters that it shows count, too.
 //   - Beside: a cluster that was made with --as-copy, and any other that it has not replaced, see [lineage.Beside].
 //     They never conflict, but may be namesakes. The peer info of such a copy shows neither its source as a
