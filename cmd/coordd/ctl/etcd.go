@@ -30,6 +30,7 @@ var additions = []string{
 	"etcdctl make-mirror --dest-credentials", "etcdctl make-mirror --dest-secret-file",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",
 	"etcdutl snapshot restore --keep-revisions",
+	"etcdctl snapshot restore --keep-leases", "etcdutl snapshot restore --keep-leases",
 	"etcdctl snapshot restore --config-file", "etcdctl snapshot restore --env-file", "etcdctl snapshot restore --from-env",
 	"etcdutl snapshot restore --config-file", "etcdutl snapshot restore --env-file", "etcdutl snapshot restore --from-env",
 	"etcdctl snapshot restore --from-pid", "etcdutl snapshot restore --from-pid",
