@@ -1820,7 +1820,7 @@ type FoundRequest struct {
 	Verdict FoundRequest_Verdict `protobuf:"varint,4,opt,name=verdict,proto3,enum=coordd.peer.FoundRequest_Verdict" json:"verdict,omitempty"`
 	// caller_urls contains the peer URLs of a caller whose rebuilt cluster waits for a voter at this
 	// address.
-	CallerUrls []string `protobuf:"bytes,5,rep,name=caller_urls,json=callerUrls,proto3" json:"caller_urls,omitempty"`
+	CallerUrls []string `protobuf:"bytes,7,rep,name=caller_urls,json=callerUrls,proto3" json:"caller_urls,omitempty"`
 	// caller_client_urls contains the client URLs of that caller.
 	CallerClientUrls []string `protobuf:"bytes,6,rep,name=caller_client_urls,json=callerClientUrls,proto3" json:"caller_client_urls,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -2660,13 +2660,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x125\n" +
 	"\amembers\x18\x02 \x03(\v2\x1b.coordd.peer.FoundingMemberR\amembers\x12\x12\n" +
-	"\x04seed\x18\x03 \x01(\tR\x04seed\"\xfa\x02\n" +
+	"\x04seed\x18\x03 \x01(\tR\x04seed\"\x80\x03\n" +
 	"\fFoundRequest\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingRecordR\x06record\x122\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x1e.coordd.peer.FoundRequest.StepR\x04step\x12\x16\n" +
 	"\x06ballot\x18\x03 \x01(\x04R\x06ballot\x12;\n" +
 	"\averdict\x18\x04 \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\averdict\x12\x1f\n" +
-	"\vcaller_urls\x18\x05 \x03(\tR\n" +
+	"\vcaller_urls\x18\a \x03(\tR\n" +
 	"callerUrls\x12,\n" +
 	"\x12caller_client_urls\x18\x06 \x03(\tR\x10callerClientUrls\"3\n" +
 	"\x04Step\x12\b\n" +
@@ -2678,7 +2678,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\aVerdict\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05VALID\x10\x01\x12\b\n" +
-	"\x04VOID\x10\x02\"\xe8\x03\n" +
+	"\x04VOID\x10\x02J\x04\b\x05\x10\x06\"\xe8\x03\n" +
 	"\rFoundResponse\x123\n" +
 	"\x06member\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingMemberR\x06member\x12\x16\n" +
 	"\x06expect\x18\x02 \x01(\x04R\x06expect\x12\x12\n" +

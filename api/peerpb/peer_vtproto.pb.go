@@ -1513,6 +1513,15 @@ func (m *FoundRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.CallerUrls) > 0 {
+		for iNdEx := len(m.CallerUrls) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.CallerUrls[iNdEx])
+			copy(dAtA[i:], m.CallerUrls[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.CallerUrls[iNdEx])))
+			i--
+			dAtA[i] = 0x3a
+		}
+	}
 	if len(m.CallerClientUrls) > 0 {
 		for iNdEx := len(m.CallerClientUrls) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.CallerClientUrls[iNdEx])
@@ -1520,15 +1529,6 @@ func (m *FoundRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.CallerClientUrls[iNdEx])))
 			i--
 			dAtA[i] = 0x32
-		}
-	}
-	if len(m.CallerUrls) > 0 {
-		for iNdEx := len(m.CallerUrls) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.CallerUrls[iNdEx])
-			copy(dAtA[i:], m.CallerUrls[iNdEx])
-			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.CallerUrls[iNdEx])))
-			i--
-			dAtA[i] = 0x2a
 		}
 	}
 	if m.Verdict != 0 {
@@ -2681,14 +2681,14 @@ func (m *FoundRequest) SizeVT() (n int) {
 	if m.Verdict != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Verdict))
 	}
-	if len(m.CallerUrls) > 0 {
-		for _, s := range m.CallerUrls {
+	if len(m.CallerClientUrls) > 0 {
+		for _, s := range m.CallerClientUrls {
 			l = len(s)
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
-	if len(m.CallerClientUrls) > 0 {
-		for _, s := range m.CallerClientUrls {
+	if len(m.CallerUrls) > 0 {
+		for _, s := range m.CallerUrls {
 			l = len(s)
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
@@ -6712,41 +6712,6 @@ func (m *FoundRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 					break
 				}
 			}
-		case 5:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field CallerUrls", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if !utf8.Valid(dAtA[iNdEx:postIndex]) {
-				return fmt.Errorf("proto: field CallerUrls contains invalid UTF-8")
-			}
-			m.CallerUrls = append(m.CallerUrls, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field CallerClientUrls", wireType)
@@ -6781,6 +6746,41 @@ func (m *FoundRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				return fmt.Errorf("proto: field CallerClientUrls contains invalid UTF-8")
 			}
 			m.CallerClientUrls = append(m.CallerClientUrls, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
+		case 7:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CallerUrls", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if !utf8.Valid(dAtA[iNdEx:postIndex]) {
+				return fmt.Errorf("proto: field CallerUrls contains invalid UTF-8")
+			}
+			m.CallerUrls = append(m.CallerUrls, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -12056,45 +12056,6 @@ func (m *FoundRequest) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 					break
 				}
 			}
-		case 5:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field CallerUrls", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			var stringValue string
-			if intStringLen > 0 {
-				stringValue = unsafe.String(&dAtA[iNdEx], intStringLen)
-			}
-			if !utf8.Valid(dAtA[iNdEx:postIndex]) {
-				return fmt.Errorf("proto: field CallerUrls contains invalid UTF-8")
-			}
-			m.CallerUrls = append(m.CallerUrls, stringValue)
-			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field CallerClientUrls", wireType)
@@ -12133,6 +12094,45 @@ func (m *FoundRequest) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 				return fmt.Errorf("proto: field CallerClientUrls contains invalid UTF-8")
 			}
 			m.CallerClientUrls = append(m.CallerClientUrls, stringValue)
+			iNdEx = postIndex
+		case 7:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CallerUrls", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			var stringValue string
+			if intStringLen > 0 {
+				stringValue = unsafe.String(&dAtA[iNdEx], intStringLen)
+			}
+			if !utf8.Valid(dAtA[iNdEx:postIndex]) {
+				return fmt.Errorf("proto: field CallerUrls contains invalid UTF-8")
+			}
+			m.CallerUrls = append(m.CallerUrls, stringValue)
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
