@@ -196,15 +196,15 @@ func TestWipedMembersWaitBesideTheirArchive(t *testing.T) {
 	})
 }
 
-// Only one machine has kept its snapshots, which stops all members.
+// Only one machine has snapshots, which stops all members.
 func TestOneObjectionStopsAll(t *testing.T) {
 	inEachForm(t, true, func(t *testing.T, c *cluster, all []int) {
 		c.withSnapshots()
 		goOn(c.begin(all...))
 		c.saved(0, put(t, c.nodes[0], "k", "v"))
 		c.lose()
-		for _, cfg := range c.cfgs[1:] {
-			must.OK(t, os.RemoveAll(cfg.Backup.Dir))
+		for i := 1; i < len(c.cfgs); i++ {
+			c.cfgs[i].Backup = backup.Policy{}
 		}
 		c.cfgs[0].ContainerPID = 1
 		starts := c.begin(all...)

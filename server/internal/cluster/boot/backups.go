@@ -140,7 +140,7 @@ func (c Config) pauseSince(began time.Time, longest time.Duration) time.Duration
 // awaitEmptyBackups returns when the initial member n of Config.InitialCluster may create its files: no member that
 // answers has backups, or its cluster runs already. Meanwhile it tells the others of its own backups.
 func awaitEmptyBackups(ctx context.Context, c Config, n datadir.New) (err error) {
-	if !c.hasBackupSettings() {
+	if !c.hasBackupSettings() && len(n.Members) == 1 {
 		return nil
 	}
 	objection, stopWatching := watchBackups(ctx, c)
