@@ -239,7 +239,7 @@ func TestClusterUndoesAnAbandonedFault(t *testing.T) {
 func TestClusterTakesTheFlagsThatDoctorAdvises(t *testing.T) {
 	notThere := strings.Fields(`join expect initial-cluster initial-cluster-state force-new-cluster replica
 		advertise-client-urls listen-peer-urls cert-file key-file trusted-ca-file peer-cert-file peer-client-cert-file
-		peer-cert-allowed-cn auto-tls leader-priority refuse-when-slow config-file rebuild`)
+		peer-cert-allowed-cn auto-tls leader-priority refuse-when-slow config-file rebuild name`)
 	cluster, member, found := newCluster(nil, nil), embed.Flags(), 0
 	for _, path := range must.Get(filepath.Glob("../../internal/operator/doctor/*.go"))(t) {
 		if strings.HasSuffix(path, "_test.go") {
@@ -282,7 +282,9 @@ func TestClusterAgainBesideItsSnapshots(t *testing.T) {
 	stop()
 	must.OK(t, os.RemoveAll(c.dir))
 
-	out = serving(t, line, "move "+backups+" away")
+	out, done, stop = backgroundWith(true, strings.Fields(line))
+	defer stop()
+	out.wait(t, "move "+backups+" away", 1, done)
 	must.OK(t, os.Rename(backups, backups+".old"))
 	out.wait(t, "Interrupt with ^C", 1, nil)
 	succeeds(t, "revert --all --yes --from-snapshot "+filepath.Join(backups+".old", filepath.Base(saved[0]))+c.at(1))

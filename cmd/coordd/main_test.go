@@ -22,6 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
 	"github.com/coordd/coordd/internal/disk/diskfull"
 	"github.com/coordd/coordd/internal/test/testlong"
 	"github.com/coordd/coordd/internal/test/testport"
@@ -92,8 +93,16 @@ func exec(t *testing.T, env []string, args ...string) (code int, stdout, stderr 
 
 // background runs the program until stop is called, which gives the exit code.
 func background(t *testing.T, args ...string) (out *output, done chan int, stop func() int) {
+	return backgroundWith(false, args)
+}
+
+// backgroundWith is like background. With notices, the command reports long waits, as it does on a terminal.
+func backgroundWith(notices bool, args []string) (out *output, done chan int, stop func() int) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	out, done = newOutput(), make(chan int, 1)
+	if notices {
+		ctx = waiting.WithNotices(ctx, out, true)
+	}
 	go func() { done <- run(ctx, append([]string{"coordd"}, args...), nil, out, out) }()
 	stop = sync.OnceValue(func() int {
 		cancel(&signalError{signal: syscall.SIGTERM})
