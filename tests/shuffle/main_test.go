@@ -71,7 +71,10 @@ func TestFindsAndRepeatsADependence(t *testing.T) {
 	o.load = found[4]
 	o.rounds = 1
 	out.Reset()
-	if err := run(t.Context(), o, &out); err == nil || !strings.Contains(out.String(), found[0]) {
+	// The first line ends with the test's duration.
+	_, rest, _ := strings.Cut(found[0], "\n")
+	err = run(t.Context(), o, &out)
+	if err == nil || !strings.Contains(out.String(), "--- FAIL: TestSecond") || !strings.Contains(out.String(), rest) {
 		t.Errorf("the printed settings do not repeat the failure; the error is %v:\n%s", err, &out)
 	}
 }
