@@ -221,6 +221,7 @@ func TestNoVoteBeforeOrigin(t *testing.T) {
 // memory can be read.
 func opened(t *testing.T, cfg Config) *boot.Storage {
 	t.Helper()
+	cfg.PeerListeners = nil
 	cfg = cfg.withDefaults().withNetwork()
 	m, _ := newMetrics(cfg.Registerer)
 	s, err := openStorage(t.Context(), cfg, m)

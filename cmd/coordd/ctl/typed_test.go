@@ -61,7 +61,10 @@ func TestDoubtfulValuesKeepTheirMeaning(t *testing.T) {
 		}
 	}
 	tl.want("snapshot|restore| a|--bump-revision=18446744073709551615|--help", 0, "Usage")
-	tl.want("snapshot|restore| a|--data-dir=new ", 0, "begins or ends with")
+	// A member would refuse this directory, unless it exists.
+	tl.want("snapshot|restore| a|--data-dir=new ", exit.Arguments, "begins or ends with")
+	must.OK(t, os.Mkdir("new ", 0o700))
+	tl.want("snapshot|restore| a|--data-dir=new ", 0, "")
 	_, err := os.Stat("new /member")
 	must.OK(t, err)
 }
