@@ -53,6 +53,9 @@ func consoleDeadMembers(t *testing.T, browser context.Context) {
 	b.logIn("root", "secret")
 	b.see(".verdict", "Unavailable")
 	b.see(".finding", "1 of 3 voters")
+	b.see(".finding", "start "+c.Members[1].Name)
+	b.lack(".command", "--user root")
+	b.click(".finding summary", "later steps")
 	b.see(".command", "--user root")
 	b.screenshot("no-quorum")
 }
