@@ -221,8 +221,10 @@ func TestNoVoteBeforeOrigin(t *testing.T) {
 // memory can be read.
 func opened(t *testing.T, cfg Config) *boot.Storage {
 	t.Helper()
-	cfg.PeerListeners = nil
-	cfg = cfg.withDefaults().withNetwork()
+	if cfg.network.port == nil {
+		cfg.PeerListeners = nil
+		cfg = cfg.withDefaults().withNetwork()
+	}
 	m, _ := newMetrics(cfg.Registerer)
 	s, err := openStorage(t.Context(), cfg, m)
 	if err != nil {
