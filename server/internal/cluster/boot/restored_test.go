@@ -1,11 +1,16 @@
 package boot
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlayout"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -14,12 +19,12 @@ import (
 // A start ends after it has created its data file from restored data, and before it has a WAL.
 func TestInterruptedStartKeepsRestoredData(t *testing.T) {
 	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
-	must.OK(t, d.Restore(datadir.New{Seed: "state", Successor: true, Fill: func(path string) error {
-		m := must.Get(apply.Open(path, apply.Options{}))(t)
-		must.OK(t, m.Commit(true))
-		return m.Close()
-	}}, datadir.Options{}))
-	restored := must.Get(os.ReadFile(d.Data()))(t)
+	// These are the files that release 0.9.0 has restored for --join.
+	must.OK(t, d.Make())
+	m := must.Get(apply.Open(d.Data(), apply.Options{}))(t)
+	must.OK(t, errors.Join(m.Commit(true), m.Close()))
+	must.OK(t, statefile.Write(d.FS, filepath.Join(d.Member(), layout.Seed), restored.Seed{Name: "state", Successor: true}))
+	original := must.Get(os.ReadFile(d.Data()))(t)
 	if _, err := choose(Config{Dir: d}); err == nil {
 		t.Error("a member without --join accepts the data")
 	}
@@ -32,7 +37,7 @@ func TestInterruptedStartKeepsRestoredData(t *testing.T) {
 		must.OK(t, plant(d, seed, &n))
 		must.OK(t, n.Fill(d.Data()))
 		testlayout.Check(t, d)
-		if got := must.Get(os.ReadFile(d.Data()))(t); !n.Successor || string(got) != string(restored) {
+		if got := must.Get(os.ReadFile(d.Data()))(t); !n.Successor || string(got) != string(original) {
 			t.Fatalf("the member begins with other data: %+v", n)
 		}
 		must.OK(t, os.WriteFile(d.Data(), []byte("changed by the founding"), 0o600))
