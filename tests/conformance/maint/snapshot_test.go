@@ -159,7 +159,8 @@ func restore(t testing.TB, tool string, snap []byte, m *target.Member) {
 }
 
 // A snapshot restored to a new member has the data and the leases. etcdutl keeps the revision and
-// the history. coordd continues at a higher revision, so that none repeats.
+// the history. coordd continues at a higher revision, so that none repeats, and moves the keys of a
+// session to a lease that nobody renews.
 func TestRestore(t *testing.T) { withEachTool(t, restoreOne) }
 
 func restoreOne(t *testing.T, tool string, keeps bool) {
@@ -183,7 +184,12 @@ func restoreOne(t *testing.T, tool string, keeps bool) {
 	if r := st(t, b).Header.Revision; r < 22 || keeps != (r == 22) {
 		t.Errorf("revision %d after a snapshot at 22", r)
 	}
-	if _, err := b.LeaseRevoke(ctx(t), &pb.LeaseRevokeRequest{ID: g.ID}); err != nil || count(t, b) != 20 {
+	leases, err := b.LeaseLeases(ctx(t), &pb.LeaseLeasesRequest{})
+	target.Must(t, err)
+	if len(leases.Leases) != 1 || keeps != (leases.Leases[0].ID == g.ID) {
+		t.Fatalf("the leases are %v, and the snapshot had %d", leases.Leases, g.ID)
+	}
+	if _, err := b.LeaseRevoke(ctx(t), &pb.LeaseRevokeRequest{ID: leases.Leases[0].ID}); err != nil || count(t, b) != 20 {
 		t.Errorf("lease: %v, %d keys", err, count(t, b))
 	}
 	h1, err := a.HashKV(ctx(t), &pb.HashKVRequest{Revision: 22})
