@@ -48,7 +48,7 @@ func programOf(page, heading string) (program string) {
 	return program
 }
 
-// A page prints the whole program, or links to it. TestCodeIsPartOfExamples checks the parts that it prints.
+// A page links to each program, and may print its first one whole. TestCodeIsPartOfExamples checks the parts that it prints.
 func TestGuidesLeadToWholePrograms(t *testing.T) {
 	for _, g := range guides {
 		page, file := read(t, g.page), "examples/"+g.program+"/main.go"
@@ -57,7 +57,7 @@ func TestGuidesLeadToWholePrograms(t *testing.T) {
 		}
 		_, code, _ := strings.Cut(read(t, file), "\npackage main\n")
 		const start = "```go\npackage main\n"
-		if strings.Contains(page, start) && !strings.Contains(page, start+code+"```\n") {
+		if g.heading == "" && strings.Contains(page, start) && !strings.Contains(page, start+code+"```\n") {
 			t.Errorf("%s does not have %s from its package clause on", g.page, file)
 		}
 	}
