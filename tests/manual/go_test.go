@@ -1,6 +1,6 @@
 package manual
 
-// This file has the code of docs/go.md, and that for shards and typed configuration.
+// This file has the code of docs/go.md, and that for shards, typed configuration, caches, namespaces and mirrors.
 
 import (
 	"context"
