@@ -328,6 +328,9 @@ class AsyncClient(BaseClient[AsyncLock], _Closing):
 
     For a fenced write from a thread, such as that of asyncio.to_thread, pass the running loop to that thread, and call
     asyncio.run_coroutine_threadsafe(held.put(key, value), loop).result() there.
+
+    For a graceful shutdown after SIGTERM, begin the main task with
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asyncio.current_task().cancel).
     """
 
     async def get(self, key: Data, *, revision: int = 0) -> Entry | None:

@@ -40,7 +40,10 @@ class BaseClient(ABC, Generic[L]):
         and key are PEM files instead of those in that folder. The files may be renewed at any time. Each of these
         arguments, user and password default to the CLI's variable, such as COORDD_ENDPOINTS.
 
-        timeout is the number of seconds for which a call tries one member after another.
+        timeout is the number of seconds for which a call tries one member after another, including DNS look-ups.
+
+        The client ignores https_proxy. For watches and views, a reverse proxy must pass on WebSockets. Warnings go to
+        the logger "coordd".
         """
         self._settings = resolve(endpoints, Certificates(credentials, cacert, cert, key), user, password, timeout)
         # A forked child gets its own core. It keeps that of its parent, whose finalizers must not run.
@@ -57,11 +60,14 @@ class BaseClient(ABC, Generic[L]):
     ) -> L:
         """Returns a lock for a with statement. It is not reentrant, and waiters get it in order.
 
+        Each thread or task needs its own object.
+
         If others still hold the lock after timeout seconds, the statement raises LockBusy. 0 tries once. None waits
         without a limit, also through outages. A crashed holder blocks the others for about ttl seconds.
 
         If the lock is lost, on_lost gets the LockLost in a thread or task of its own, and must stop the work. Time in
-        which the machine was suspended counts towards the ttl.
+        which the machine was suspended counts towards the ttl. After a revocation or a restore, the next holder can
+        start at once, and this one learns of that with its next renewal, normally within a quarter of the ttl.
 
         If members do not answer, a wait with a timeout can take several seconds longer. Hundreds of waiters share a
         few connections. The keys below name + "/" are reserved for the queue, and any other key there blocks the lock.
@@ -86,7 +92,11 @@ class BaseClient(ABC, Generic[L]):
         ttl: int = DEFAULT_TTL,
         on_lost: OnLost | None = None,
     ) -> L:
-        """Returns a lock with up to limit holders. All callers must use the same limit. See lock for the rest."""
+        """Returns a lock with up to limit holders. All callers must use the same limit. See lock for the rest.
+
+        The waiters of one client enter a semaphore or a read lock one after another, even if there is room for all.
+        Each takes at least one round trip, so with a round trip of 20 ms, at most 50 enter per second.
+        """
         return self._lock(Claim(name, ttl, timeout, on_lost, limit=limit))
 
     def election(

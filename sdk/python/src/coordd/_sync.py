@@ -322,7 +322,8 @@ class Client(BaseClient[Lock], _Closing):
     def watch(self, key: Data, *, prefix: bool = False, revision: int = 0) -> Watch:
         """Starts a watch, which yields each change once and in order, from now on or from a revision.
 
-        The watch continues through outages. If changes that it has not received are gone, it raises Compacted.
+        The watch continues through outages, and leaves a frozen member after 4 s. If changes that it has not received
+        are gone, as after a compaction or a restore, it raises Compacted.
         """
         core = self._core()
         watcher = Watcher(core.caller, key, prefix, revision)
@@ -406,6 +407,9 @@ class Client(BaseClient[Lock], _Closing):
 
         Locks that are still held count as lost. Others get them only after their release or their TTL, because the
         work may not have stopped yet.
+
+        close removes 16 registrations at a time, so at most 800 per second with a round trip of 20 ms. If that takes
+        longer than the client's timeout or most of the TTL, the remaining keys stay until their leases expire.
         """
         core = self._core()
         core.caller.close()
