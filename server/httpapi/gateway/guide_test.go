@@ -83,9 +83,12 @@ func TestPythonExample(t *testing.T) {
 	}
 }
 
-// TestBrowserExample runs the JavaScript of docs/http.md, which is for browsers, in Node.js.
-func TestBrowserExample(t *testing.T) {
-	const node = "node --experimental-eventsource"
+// node runs the JavaScript of docs/http.md.
+const node = "node --experimental-eventsource"
+
+// guideScripts returns the JavaScript of docs/http.md. It skips the test if Node.js is missing.
+func guideScripts(t *testing.T) (counter, browser string) {
+	t.Helper()
 	if err := exec.CommandContext(t.Context(), "bash", "-c", node+" -e 0").Run(); err != nil {
 		t.Skip("no Node.js with EventSource is installed: it needs version 20.18 or newer")
 	}
@@ -93,10 +96,28 @@ func TestBrowserExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := regexp.MustCompile("(?s)```js\n(.*?)```").FindStringSubmatch(string(text))
-	if script == nil {
-		t.Fatal("the guide has no JavaScript")
+	scripts := regexp.MustCompile("(?s)```js\n(.*?)```").FindAllStringSubmatch(string(text), -1)
+	if len(scripts) != 2 {
+		t.Fatalf("the guide has %d blocks of JavaScript, want 2", len(scripts))
 	}
+	return scripts[0][1], scripts[1][1]
+}
+
+// TestCounterExample runs the first program of docs/http.md twice.
+func TestCounterExample(t *testing.T) {
+	script, _ := guideScripts(t)
+	script = strings.ReplaceAll(script, "http://localhost:2379", start(t, nil))
+	for _, want := range []string{"visits: 1\n", "visits: 2\n"} {
+		got, err := exec.CommandContext(t.Context(), "node", "--input-type=module", "-e", script).CombinedOutput()
+		if err != nil || string(got) != want {
+			t.Errorf("%v: got %s, want %s", err, got, want)
+		}
+	}
+}
+
+// TestBrowserExample runs the JavaScript of docs/http.md that is for browsers in Node.js.
+func TestBrowserExample(t *testing.T) {
+	_, script := guideScripts(t)
 	url := start(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	var writes sync.WaitGroup
@@ -111,7 +132,7 @@ func TestBrowserExample(t *testing.T) {
 		}
 	})
 	want := regexp.MustCompile(`key: 'app/color',\s+value: 'blue'`)
-	command := "exec " + node + " -e '" + strings.ReplaceAll(script[1], `"/v1/`, `"`+url+`/v1/`) + "'"
+	command := "exec " + node + " -e '" + strings.ReplaceAll(script, `"/v1/`, `"`+url+`/v1/`) + "'"
 	if got, err := run(t, command, want); err != nil {
 		t.Errorf("%v\ngot:\n%s", err, got)
 	}
