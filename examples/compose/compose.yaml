@@ -25,7 +25,7 @@ x-member: &member
     COORDD_EXPECT: "3"
     COORDD_DATA_DIR: /var/lib/coordd/data
     COORDD_AUTO_COMPACTION_RETENTION: 1h
-    # Without a value, Compose passes on the variable of your shell: an order to recover the cluster (docs/install.md).
+    # Without a value, Compose passes on the variable of your shell: an order to recover the cluster (README.md).
     COORDD_REBUILD:
   healthcheck:
     test: [CMD, coordd, endpoint, health]

@@ -29,10 +29,13 @@ const (
 	serves  = "retry coordd endpoint health\n"
 )
 
+// composePage has the steps for an order with Compose. Its path is relative to the manual.
+const composePage = "../examples/compose/README.md"
+
 func install(t *testing.T, m *machine) {
-	m.run(t, "cd /files/old; DEBIAN_FRONTEND=noninteractive "+manual(t, "install.md", "apt install ./coordd_*_linux_amd64.deb"), "to run a member")
+	m.run(t, "cd /files/old; DEBIAN_FRONTEND=noninteractive "+manual(t, "production.md", "apt install ./coordd_*_linux_amd64.deb"), "to run a member")
 	m.run(t, "sed -i 's/^COORDD_JOIN=/&10.0.0.1:2380/; s/^COORDD_EXPECT=3/COORDD_EXPECT=1/' /etc/coordd/coordd.env\n"+
-		manual(t, "install.md", "systemctl enable --now --no-block coordd")+serves+"coordd put k old; coordd status", "is healthy")
+		manual(t, "production.md", "systemctl enable --now --no-block coordd")+serves+"coordd put k old; coordd status", "is healthy")
 }
 
 func upgrade(t *testing.T, m *machine) {
@@ -71,8 +74,8 @@ func archive(t *testing.T, m *machine) {
 		echo COORDD_BACKUP_URL=/srv/archive >>/etc/coordd/coordd.env
 		`+writeFile("/etc/systemd/system/coordd.service.d/archive.conf", "[Service]\nReadWritePaths=/srv/archive")+
 		"systemctl daemon-reload; systemctl restart coordd; retry coordd backup verify /srv/archive; coordd put k archived")
-	m.run(t, manual(t, "install.md", "systemctl start coordd-backup-verify")+
-		manual(t, "install.md", "systemctl enable --now coordd-backup-verify.timer")+
+	m.run(t, manual(t, "production.md", "systemctl start coordd-backup-verify")+
+		manual(t, "production.md", "systemctl enable --now coordd-backup-verify.timer")+
 		"systemctl list-timers; systemctl disable --now coordd-backup-verify.timer", "coordd-backup-verify.service")
 	m.run(t, "systemctl stop coordd; rm -r /var/lib/coordd/*; coordd rebuild --yes --on $(uname -n); systemctl start coordd\n"+
 		serves+"coordd get k; sed -i '/^COORDD_BACKUP_URL=/d' /etc/coordd/coordd.env", "k\narchived")
@@ -130,8 +133,8 @@ func compose(t *testing.T, m *machine) {
 	m.run(t, writeFile("/run/slow.yaml", slowCompose)+begin+up+
 		"retry "+manual(t, "install.md", "docker compose exec m1 coordd status")+"cat /run/retry; coordd put k v", "3 of 3 work")
 
-	plan := strings.TrimSpace(block(t, "install.md", "exec m1 coordd rebuild"))
-	set := block(t, "install.md", "COORDD_REBUILD=")
+	plan := strings.TrimSpace(block(t, composePage, "exec m1 coordd rebuild"))
+	set := block(t, composePage, "COORDD_REBUILD=")
 	orders := "docker inspect $(docker compose ps --quiet) | grep -c COORDD_REBUILD=on= || true"
 
 	// Two members lose their volumes.
@@ -142,7 +145,7 @@ func compose(t *testing.T, m *machine) {
 	m.run(t, begin+up+check+"echo orders: $("+orders+")", "k\nlater", "orders: 0")
 
 	// A snapshot replaces the data of all members. The plan needs no running member.
-	plan = strings.Replace(block(t, "install.md", "compose run"), "https:", "http:", 1)
+	plan = strings.Replace(block(t, composePage, "compose run"), "https:", "http:", 1)
 	plan = strings.Replace(plan, "--dry-run", "--dry-run --use /var/lib/coordd/backup.db", 1)
 	// It fails, because the other members serve.
 	order = orderIn(t, m.run(t, begin+"docker compose stop m1\n"+strings.TrimSpace(plan)+" || true", "m1 at http://m1:2380"))

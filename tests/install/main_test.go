@@ -107,12 +107,13 @@ func read(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-// documented returns the command of docs/install.md that begins with the given words, for this architecture.
+// documented returns the command of the pages on installing that begins with the given words, for this architecture.
 func documented(t *testing.T, words string) string {
 	t.Helper()
-	found := regexp.MustCompile("(?m)(?:^ {4,}|`)(" + words + "[^`\n]*)").FindStringSubmatch(read(t, root, "docs/install.md"))
+	pages := read(t, root, "docs/install.md") + read(t, root, "docs/production.md")
+	found := regexp.MustCompile("(?m)(?:^ {4,}|`)(" + words + "[^`\n]*)").FindStringSubmatch(pages)
 	if found == nil {
-		t.Fatalf("docs/install.md has no command %q", words)
+		t.Fatalf("the pages have no command %q", words)
 	}
 	return strings.ReplaceAll(found[1], "amd64", runtime.GOARCH)
 }

@@ -218,7 +218,7 @@ func (m *machine) launch(variables, args []string) *process {
 
 // launchUnit starts the member with the variables of the packages, after step 2 of the manual and further edits.
 func (m *machine) launchUnit(edits ...string) *process {
-	join := readPassage(m.t, installPage, "Packages").code("COORDD_JOIN=")
+	join := readPassage(m.t, productionPage, "Start the members").code("COORDD_JOIN=")
 	settings := strings.NewReplacer(append(edits, "\nCOORDD_JOIN=", "\n"+join)...).Replace(read(m.t, "tools/dist/files/coordd.env"))
 	ofUnit := regexp.MustCompile(`(?m)^Environment=(.*)`).FindStringSubmatch(read(m.t, "tools/dist/files/coordd.service"))[1]
 	variables := strings.Fields(strings.ReplaceAll(ofUnit, "%H", m.name))
@@ -234,7 +234,7 @@ func startPackage(ms machines) error {
 }
 
 func startPackageWithSecret(ms machines) error {
-	ms.changeSecretFile(readPassage(ms[0].t, installPage, "Packages").code("coordd secret new"))
+	ms.changeSecretFile(readPassage(ms[0].t, productionPage, "Start the members").code("coordd secret new"))
 	for _, m := range ms {
 		m.do("install -D -m 640 cluster.secret etc/cluster.secret")
 		m.launchUnit()

@@ -1,6 +1,6 @@
 // Package soak tests whether a cluster stays correct, and stays the same size, as it ages. It needs root.
 //
-// It runs the cluster of docs/install.md#checklist-for-production with the machines, the faults and the load of package hosts.
+// It runs the cluster of docs/production.md with the machines, the faults and the load of package hosts.
 // The run ends with a restore from the archive, which must have the keys that the watches have seen.
 //
 // # Terms
