@@ -1,4 +1,4 @@
-// Package helm tests the chart in examples/helm/coordd, and the commands in docs/helm.md.
+// Package helm tests the chart in examples/helm/coordd, and the commands in docs/helm.md and in its README.
 //
 // Helm works against a real API server and real controllers. The type kubelet runs the containers of
 // their pods as processes, with their arguments, variables and probes. It maps names and paths to

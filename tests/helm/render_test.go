@@ -285,7 +285,7 @@ func TestJobsOfOtherValuesHaveOtherNames(t *testing.T) {
 
 // The name of a Job can end with a hash, so the page must select its pods by the chart's labels.
 func TestPageSelectsOfflineJob(t *testing.T) {
-	_, section, _ := strings.Cut(string(read(t, root+"/docs/helm.md")), "## Run a command while the members are stopped")
+	_, section, _ := strings.Cut(string(read(t, root+"/examples/helm/README.md")), "## Run a command while the members are stopped")
 	_, command, _ := strings.Cut(section, "kubectl logs -l ")
 	selector, _, _ := strings.Cut(command, " ")
 	labels := at(render(t, "store", "--set=offline.args={version}")["Job/store-offline"], "spec", "template", "metadata", "labels")
