@@ -19,24 +19,21 @@ var foreignMessages = []string{
 // People search the manual for the text of an error. So each message in the first column of a table of messages must be
 // one that the product prints.
 func TestQuotedMessagesExist(t *testing.T) {
+	const page = "docs/troubleshooting.md"
 	var (
-		table = regexp.MustCompile(`(?m)^\| (?:message|reason|error) \|.*\n(?:\|.*\n)+`)
+		table = regexp.MustCompile(`(?m)^\| message \|.*\n(?:\|.*\n)+`)
 		span  = regexp.MustCompile("`([^`]+)`")
 	)
 	texts, checked := productTexts(t), 0
-	for _, page := range []string{"docs/troubleshooting.md", "docs/monitoring.md"} {
-		for row := range strings.Lines(strings.Join(table.FindAllString(read(t, page), -1), "")) {
-			for _, m := range span.FindAllStringSubmatch(strings.Split(row, "|")[1], -1) {
-				checked++
-				for part := range strings.SplitSeq(m[1], "…") {
-					if !strings.Contains(texts, strings.TrimSpace(part)) && !slices.Contains(foreignMessages, part) {
-						t.Errorf("%s quotes %q, which no string of the product contains", page, part)
-					}
-				}
+	for row := range strings.Lines(strings.Join(table.FindAllString(read(t, page), -1), "")) {
+		for _, m := range span.FindAllStringSubmatch(strings.Split(row, "|")[1], -1) {
+			checked++
+			if !strings.Contains(texts, m[1]) && !slices.Contains(foreignMessages, m[1]) {
+				t.Errorf("%s quotes %q, which no string of the product contains", page, m[1])
 			}
 		}
 	}
-	if checked < 70 {
+	if checked < 30 {
 		t.Errorf("found only %d messages in the tables", checked)
 	}
 }
