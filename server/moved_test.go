@@ -115,3 +115,115 @@ func TestMoveWhileAVoterIsDown(t *testing.T) {
 		c.listedAt(k)
 	})
 }
+
+// originalIP is the host of m3 in the network in memory. A member that reaches itself at an IP address asks no other.
+const originalIP = "192.0.2.3"
+
+// replacedOriginal returns a cluster in which a clone has replaced m3. Only m1 and the clone have the key "paid", and m2
+// knows of the move. These three are stopped. leave takes m3 away before the clone starts.
+func replacedOriginal(t *testing.T, leave func(*cluster)) *cluster {
+	t.Helper()
+	c := newCluster(t, 3)
+	m3, at := &c.cfgs[2], c.bed.Add(originalIP)
+	for i := range c.cfgs {
+		c.cfgs[i].InitialCluster = strings.Replace(c.cfgs[i].InitialCluster, m3.PeerURLs[0], at.URL, 1)
+	}
+	m3.PeerURLs = []string{at.URL}
+	m3.PeerListeners = []net.Listener{at.Listener}
+	m3.PeerDialer = at.Dial
+	c.run().write(2, "open")
+	c.stop(2)
+	k := c.clone(2)
+	c.ready(c.start(2))
+	leave(c)
+	c.ready(c.start(k))
+	c.listedAt(k)
+	c.write(1, "moved")
+	c.stop(1)
+	c.write(0, "paid")
+	c.stop(0)
+	c.stop(k)
+	return c
+}
+
+func TestReplacedOriginalDoesNotVote(t *testing.T) {
+	t.Parallel()
+	for name, x := range map[string]struct{ leave, comeBack func(*cluster) }{
+		"after a restart": {
+			func(c *cluster) { c.stop(2) },
+			func(c *cluster) { c.start(2) },
+		},
+		"after a partition": {
+			func(c *cluster) { c.bed.Cut(originalIP) },
+			func(c *cluster) { c.bed.Heal(originalIP) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := replacedOriginal(t, x.leave)
+				x.comeBack(c)
+				time.Sleep(5 * time.Second)
+				c.start(1)
+				c.electsNobody(1)
+				if advice := c.finds(c.nodes[1], "no-leader", true).Next; !strings.Contains(advice[0].Text, "coordd overrule") {
+					t.Errorf("doctor advises %+v", advice)
+				}
+				c.start(0)
+				c.has(1, "paid")
+				c.has(2, "paid")
+			})
+		})
+	}
+}
+
+func TestOverruleSeatsReplacedOriginal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := replacedOriginal(t, func(c *cluster) { c.stop(2) })
+		c.start(1)
+		c.start(2)
+		c.electsNobody(1)
+		c.overrule(2)
+		c.has(2, "moved")
+	})
+}
+
+// An operator stores the new address while the member is down, so its data still have the old one.
+func TestPreparedMoveNeedsNoThirdVoter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		c.write(2, "open")
+		id := c.nodes[2].ID()
+		c.stop(2)
+		k := c.clone(2)
+		c.eventually("update", func() error {
+			_, err := c.nodes[0].MemberUpdate(t.Context(), id, c.cfgs[k].PeerURLs)
+			return err
+		})
+		c.write(0, "moved")
+		c.stop(1)
+		c.start(k)
+		c.has(k, "moved")
+	})
+}
+
+// The member keeps running at its old address, and the leader needs it for each commit.
+func TestUpdateOfRunningMemberNeedsNoThirdVoter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		c.stop(1)
+		c.write(2, "open")
+		follower := c.nodes[0]
+		if follower == c.leader() {
+			follower = c.nodes[2]
+		}
+		urls := append(follower.admitter.PeerURLs(), "http://next:2380")
+		must.Get(c.leader().MemberUpdate(t.Context(), follower.ID(), urls))(t)
+		c.write(2, "updated")
+		if !follower.admitter.Detector.Seated() {
+			t.Error("the follower has lost its seat")
+		}
+	})
+}

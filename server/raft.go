@@ -74,6 +74,7 @@ func (n *Node) send(msgs []*raftpb.Message) {
 	now := time.Now()
 	n.metrics.heartbeats.observe(msgs, now, n.cfg.Tick)
 	if msgs = n.admitter.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
+		n.admitter.Detector.AddListings(msgs)
 		n.transport.Send(n.grayFailures.Attach(msgs, now))
 	}
 }

@@ -54,6 +54,9 @@ type Options struct {
 
 	// Self returns the peer info of this member, without the fields that Detector.Info sets.
 	Self func() *peerpb.InfoResponse
+	// Stored returns the peer URLs of a member in the data, or nil, and the number of changes of members. Unlike Self, it
+	// is quick enough for each message of Raft.
+	Stored func(id uint64) (peerURLs []string, changes uint64)
 	// Position returns the end of the log of this member.
 	Position func() *coorddpb.LogPosition
 	// Quiet returns how long the peer listeners have been waiting for their first connection, or 0 after it.
@@ -79,7 +82,8 @@ type Detector struct {
 	o             Options
 	process       uint64
 	callers       callers
-	seat          seat
+	seat          atomic.Pointer[seat]
+	unseated      wakeup.Signal
 	state         atomic.Pointer[state]
 	refuted       atomic.Pointer[leadership] // the last leader whose log has contradicted the History
 	unverified    atomic.Pointer[leadership] // the leader whose History the next round compares with ours, see trusts
@@ -137,7 +141,8 @@ func New(o Options) (*Detector, error) {
 		began:         time.Now(),
 	}
 	det.choice.Store(rec.Choice)
-	det.seat.held.Store(o.Fresh) // facts.withoutLog decides for it
+	det.seat.Store(new(seat))
+	det.seat.Load().held.Store(o.Fresh) // facts.withoutLog decides for it
 	det.reminders.Interval = 30 * time.Second
 	det.notices.Interval = time.Minute
 	det.failures.Interval = time.Minute
@@ -548,7 +553,7 @@ func (det *Detector) applyOverrule() bool {
 		det.overrule(id)
 		det.rec.forgetConflict(f)
 	} else if det.rec.moved() {
-		det.seat.held.Store(true)
+		det.seat.Load().held.Store(true)
 		det.rec.forgetConflict(det.facts(nil))
 	} else if det.rec.Floor != 0 {
 		det.noFloor = true

@@ -40,7 +40,7 @@ func run(t *testing.T, files vfs.FS, disk string, other *peerInfo) (*Detector, f
 	if err != nil {
 		t.Fatal(err)
 	}
-	det.Probed(true)
+	det.Probed(nil, true)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- det.Run(ctx) }()
@@ -100,7 +100,7 @@ func TestQuietTimeCountsAsListening(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			det.Probed(true)
+			det.Probed(nil, true)
 			begin := time.Now()
 			go func() { _ = det.Run(t.Context()) }() // an error keeps the member from being admitted
 			if <-det.Admitted(); time.Since(begin) != want {

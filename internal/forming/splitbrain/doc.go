@@ -55,7 +55,7 @@
 //   - Floor: the highest index that other members of our side had committed when this member started. With a shorter
 //     log, the member votes but does not campaign.
 //   - Barred: a member that must not lead, because it is quarantined or has a floor. [Overrule] ends either.
-//   - Moved, mark, seated: see below.
+//   - Moved, mark, seated, listing: see below.
 //
 // # Invariants
 //
@@ -105,8 +105,27 @@
 // address, which it proposes only after it has caught up with a leader. The entry with the address follows all that
 // the original has acknowledged, and is committed without the original, so each later leader has those entries.
 //
-// Without a leader and with a voter down, there is no mark, and only [Overrule] seats the member. The rule also trusts
-// an address that an operator has stored, an old disk at the address in its own data, and clones of a majority.
+// From then on, the original is the outdated copy, but it is still reached at the address in its own data. So each
+// message of a candidate or a leader carries a listing: the address of the receiver in the sender's data, and the number
+// of changes of members in those data. A listing with more changes and another address than the receiver knows unseats
+// it before Raft sees the message, even if it has run all the time. It then needs a new mark, or must be reached at the
+// listed address. Other messages wait for nothing, so elections and restarts take no longer.
+//
+// So a quorum with a replaced original elects no leader that lacks acknowledged entries, unless the candidate has not
+// applied the move:
+//
+//   - If the candidate has applied the move, its request unseats the original, which then votes only by a mark. In the
+//     same way, the original cannot keep a deposed leader in office.
+//   - If the candidate's log lacks the move, as that of an original does, each voter that has the move refuses it, by
+//     Raft's election restriction.
+//
+// The listings of the leader that a member already follows are ignored, because that member learns of its new address
+// from the log, and may be needed to commit it. If a clone has acknowledged further entries to that leader meanwhile,
+// package raftnode notices that they are missing, and ends the term.
+//
+// Without a leader and with a voter down, there is no mark, and only [Overrule] seats the member. The rule trusts an
+// address that an operator has stored, and clones of a majority. It also trusts an old disk at its own address toward a
+// candidate or a leader that has not applied the move, or that sends no listings, like release 0.9.0.
 //
 // # Files
 //

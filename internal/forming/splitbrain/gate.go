@@ -60,6 +60,9 @@ func (det *Detector) Filter(msgs []*raftpb.Message, term func() uint64) []*raftp
 	if s.verdict >= Wait {
 		return nil
 	}
+	for _, m := range msgs {
+		det.noteListing(m)
+	}
 	if !det.Seated() {
 		msgs = slices.DeleteFunc(msgs, det.outdated)
 	}
@@ -89,7 +92,7 @@ func (det *Detector) trusts(m *raftpb.Message) bool {
 	if t := m.GetType(); t != raftpb.MsgApp && t != raftpb.MsgHeartbeat && t != raftpb.MsgSnap {
 		return true
 	}
-	if last := det.trusted.Load(); last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
+	if det.follows(m) {
 		return true
 	}
 	self, leader := det.o.Self(), &leadership{m.GetFrom(), m.GetTerm()}
@@ -100,6 +103,12 @@ func (det *Detector) trusts(m *raftpb.Message) bool {
 	}
 	det.trusted.Store(leader)
 	return true
+}
+
+// follows reports whether a message comes from the leader that this member has last accepted, in the same term.
+func (det *Detector) follows(m *raftpb.Message) bool {
+	last := det.trusted.Load()
+	return last != nil && *last == leadership{m.GetFrom(), m.GetTerm()}
 }
 
 // verifyLeader compares the history of an unverified leader with ours.

@@ -25,29 +25,36 @@ func (e logEnd) before(other logEnd) bool {
 	return e.term < other.term || e.term == other.term && e.index < other.index
 }
 
-// seat is what a member has learned since its start about its right to vote.
+// seat is what a member has learned about its right to vote, since its start or since it was last unseated.
 type seat struct {
+	listed listing                // the listing that has unseated the member, if any; it never changes
 	held   atomic.Bool            // the member votes like any other
 	missed atomic.Bool            // another member has not reached it at its stored peer URLs
 	mark   atomic.Pointer[logEnd] // the lowest mark so far, or nil
 }
 
-// Probed records whether this process was reached at one of its stored peer URLs.
-func (det *Detector) Probed(reached bool) {
-	if reached {
-		det.seat.held.Store(true)
+// Probed records whether this process was reached at one of the peer URLs that a member has stored for it. After
+// this member was unseated, only the URLs for which that happened count.
+func (det *Detector) Probed(stored []string, reached bool) {
+	s := det.seat.Load()
+	if s.listed != (listing{}) && s.listed.address != checksum(stored) {
+		return
 	}
-	if wasMissed := det.seat.missed.Swap(!reached); wasMissed == reached {
+	if reached {
+		s.held.Store(true)
+	}
+	if wasMissed := s.missed.Swap(!reached); wasMissed == reached {
 		det.Wake()
 	}
 }
 
-// Seated reports whether this member votes and campaigns like any other. Once true, the result never changes.
+// Seated reports whether this member votes and campaigns like any other.
 func (det *Detector) Seated() bool {
-	if det.seat.held.Load() {
+	s := det.seat.Load()
+	if s.held.Load() {
 		return true
 	}
-	mark, tip := det.seat.mark.Load(), det.tip()
+	mark, tip := s.mark.Load(), det.tip()
 	return mark != nil && !logEnd{tip.Term, tip.Last}.before(*mark)
 }
 
@@ -63,7 +70,7 @@ func (det *Detector) Moved() string {
 // outdated reports whether a member that is not seated must ignore a message, because its sender may lack entries
 // that the member's original has acknowledged.
 func (det *Detector) outdated(m *raftpb.Message) bool {
-	mark := det.seat.mark.Load()
+	mark := det.seat.Load().mark.Load()
 	if mark == nil || m.GetTerm() < mark.term {
 		return true
 	}
@@ -77,22 +84,23 @@ func (det *Detector) updateSeat(f facts) problem {
 	if det.Seated() {
 		return problem{}
 	}
+	s := det.seat.Load()
 	own, _ := f.sides()
 	all := voters(own.representative().Info)
 	mark, missing := own.mark(all)
-	if old := det.seat.mark.Load(); len(missing) == 0 && (old == nil || mark.before(*old)) {
-		det.seat.mark.Store(&mark)
+	if old := s.mark.Load(); len(missing) == 0 && (old == nil || mark.before(*old)) {
+		s.mark.Store(&mark)
 	}
-	if lowest := det.seat.mark.Load(); lowest != nil && !det.Seated() && !endOf(det.o.Position()).before(*lowest) {
-		det.seat.held.Store(true)
+	if lowest := s.mark.Load(); lowest != nil && !det.Seated() && !endOf(det.o.Position()).before(*lowest) {
+		s.held.Store(true)
 	}
 	silent := slices.DeleteFunc(missing, func(m *rpcpb.Member) bool { return own.has(speaksFor(m, f.self)) })
 	isVoter := find(all, f.self.MemberId) != nil
 	needed := isVoter && len(silent) > 0 && own.quorum(takesPart) && !own.has(hasLeader)
-	if det.Seated() || !det.seat.missed.Load() || !needed {
+	if det.Seated() || !s.missed.Load() || !needed {
 		return problem{}
 	}
-	return f.moved(silent)
+	return f.moved(f.storedURLs(own), silent)
 }
 
 // mark returns a position that is at least as up to date as each committed entry. If the answers prove none, it returns
@@ -128,14 +136,14 @@ func speaksFor(voter *rpcpb.Member, self *peerInfo) func(answer) bool {
 	}
 }
 
-// moved describes a moved member that waits for the given voters.
-func (f facts) moved(silent []*rpcpb.Member) problem {
+// moved describes a moved member that is not at the stored URLs, and waits for the silent voters.
+func (f facts) moved(stored []string, silent []*rpcpb.Member) problem {
 	var names []string
 	for _, m := range silent {
 		names = append(names, strings.TrimSpace(m.Name+" at "+strings.Join(m.PeerURLs, ",")))
 	}
-	reason := fmt.Sprintf("the others do not reach this member at its stored address %s, so it may be a clone that lacks "+
-		"acknowledged writes. It does not vote until a leader or all voters answer: start %s",
-		strings.Join(find(f.self.Members, f.self.MemberId).GetPeerURLs(), ","), strings.Join(names, " and "))
+	reason := fmt.Sprintf("the others do not reach this member at its stored address %s, so it may be a clone or an old disk "+
+		"that lacks acknowledged writes. It does not vote until a leader or all voters answer: start %s",
+		strings.Join(stored, ","), strings.Join(names, " and "))
 	return problemOf(advice.VoterMoved, reason, f.dir)
 }

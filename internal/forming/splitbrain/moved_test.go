@@ -60,6 +60,7 @@ func runMoved(t *testing.T, files vfs.FS, others ...voter) *Detector {
 		Committed:       []*raftpb.Entry{{Index: new(uint64(10)), Term: new(uint64(2))}},
 		Self:            func() *peerInfo { return proto.CloneOf(self) },
 		Position:        func() *coorddpb.LogPosition { return &coorddpb.LogPosition{Term: 2, Index: 10} },
+		Stored:          func(uint64) ([]string, uint64) { return []string{urlOf(1)}, 5 },
 		Settled:         func() bool { return false },
 		Found:           func(map[uint64][]string) {},
 		Configured:      func(context.Context) []Address { return nil },
@@ -70,7 +71,7 @@ func runMoved(t *testing.T, files vfs.FS, others ...voter) *Detector {
 			return nil, errors.New("refused")
 		},
 	}))(t)
-	det.Probed(false)
+	det.Probed(nil, false)
 	go func() { _ = det.Run(t.Context()) }() // an error shows in the verdict
 	time.Sleep(10 * time.Second)
 	return det
@@ -145,6 +146,58 @@ func TestOverruleSeatsMovedMember(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if votes := hears(det, raftpb.MsgVote, 4, 3, 20); !votes || det.Floor() != 20 {
 			t.Errorf("after the order, the member votes: %t; its floor is %d", votes, det.Floor())
+		}
+	})
+}
+
+// hearsListing reports whether Raft gets a message of member 2, whose data have member 1 at the address of a machine
+// after a number of changes. The data of member 1 have machine 1 after 5 changes.
+func hearsListing(det *Detector, kind raftpb.MessageType, machine, changes uint64) bool {
+	msgs := []*raftpb.Message{{
+		Type: &kind,
+		From: new(uint64(2)),
+		To:   new(uint64(1)),
+		Term: new(uint64(4)),
+	}}
+	sender := Detector{o: Options{Stored: func(uint64) ([]string, uint64) { return []string{urlOf(machine)}, changes }}}
+	sender.AddListings(msgs)
+	return len(det.Filter(msgs, func() uint64 { return 2 })) == 1
+}
+
+func TestNewerAddressUnseats(t *testing.T) {
+	for _, kind := range []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgHeartbeat, raftpb.MsgApp} {
+		t.Run(kind.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				det := runMoved(t, simfs.NewMem())
+				det.Probed([]string{urlOf(1)}, true)
+				if hearsListing(det, kind, 7, 6) {
+					t.Error("the member hears a sender that lists it at a newer address")
+				}
+				det.Probed([]string{urlOf(1)}, true)
+				if det.Seated() {
+					t.Error("the old address seats the member again")
+				}
+				det.Probed([]string{urlOf(7)}, true)
+				if !hearsListing(det, kind, 7, 6) {
+					t.Error("the new address does not seat the member")
+				}
+			})
+		})
+	}
+}
+
+func TestOtherListingsLeaveTheSeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		det := runMoved(t, simfs.NewMem())
+		det.Probed([]string{urlOf(1)}, true)
+		if !hearsListing(det, raftpb.MsgVote, 7, 4) {
+			t.Error("an older address unseats the member")
+		}
+		if !hearsListing(det, raftpb.MsgHeartbeat, 1, 6) {
+			t.Error("a change of another member unseats the member")
+		}
+		if !hearsListing(det, raftpb.MsgHeartbeat, 7, 7) {
+			t.Error("the leader that the member follows unseats it")
 		}
 	})
 }

@@ -177,6 +177,7 @@ func (ac *Controller) newDetector() (*splitbrain.Detector, error) {
 		Listens:         ac.o.Listens,
 		Committed:       committed,
 		Self:            ac.peerInfo,
+		Stored:          ac.stored,
 		Position:        ac.o.Position,
 		Quiet:           ac.quiet,
 		Settled:         ac.settled,
@@ -188,6 +189,16 @@ func (ac *Controller) newDetector() (*splitbrain.Detector, error) {
 		ElectionTimeout: ac.o.electionTimeout(),
 		Logger:          ac.o.Logger,
 	})
+}
+
+// stored returns the peer URLs of a member in the data, and the number of changes of members.
+func (ac *Controller) stored(id uint64) (peerURLs []string, changes uint64) {
+	set := ac.o.Data.Members()
+	changes = set.Changes()
+	if m := set.Get(member.ID(id)); m != nil {
+		peerURLs = m.PeerURLs
+	}
+	return peerURLs, changes
 }
 
 // found lets the peer layer try the addresses at which other members have answered.

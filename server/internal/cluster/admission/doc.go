@@ -23,6 +23,7 @@
 // it there, if the member cannot reach itself at the new one, or if a local address would replace one in the network.
 // For a guessed address, package internal/forming/ownaddr decides when the member gives up the stored one.
 // After each start, the member also tests whether a stored address reaches it, because a moved member may be a clone.
+// It repeats that if the others list it at a newer address, because a clone may have replaced it.
 //
 // # Goroutines and locks
 //

@@ -6,14 +6,15 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
-// probeHome tests whether a stored peer URL reaches this process, until the member is seated. It tries the URLs itself,
-// because a firewall may keep the others from connecting. It also asks the others, because of NAT and host names.
+// probeHome tests whether a stored peer URL reaches this process, whenever the member is not seated.
 func (ac *Controller) probeHome(ctx context.Context) error {
 	if len(ac.o.Data.Members().ConfState().GetVoters()) == 1 {
 		// The only voter first listens for callers, and would count its own call.
@@ -22,6 +23,20 @@ func (ac *Controller) probeHome(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
+	for ctx.Err() == nil {
+		unseated := ac.Detector.Unseated()
+		ac.probeUntilSeated(ctx)
+		select {
+		case <-unseated:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// probeUntilSeated tries the stored peer URLs itself, because a firewall may keep the others from connecting. It also
+// asks the others, because of NAT and host names.
+func (ac *Controller) probeUntilSeated(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -36,36 +51,40 @@ func (ac *Controller) probeHome(ctx context.Context) error {
 		wg.Go(func() { repeat(func() { ac.probeThrough(ctx, m) }) })
 	}
 	wg.Wait()
-	return nil
 }
 
-// probeItself calls the stored peer URLs of this member, and pauses after a failure. It leaves out host names, because
-// a cloned machine often resolves the name of its original to itself.
+// probeItself calls the stored peer URLs of this member, and pauses unless that seats it. It leaves out host names,
+// because a cloned machine often resolves the name of its original to itself.
 func (ac *Controller) probeItself(ctx context.Context) {
-	var urls []string
 	if me := ac.parts.Members.Get(ac.id); me != nil {
-		urls = slices.DeleteFunc(slices.Clone(me.PeerURLs), needsDNS)
+		urls := slices.DeleteFunc(slices.Clone(me.PeerURLs), needsDNS)
+		if len(urls) > 0 && ac.answersAt(ctx, urls) == nil {
+			ac.Detector.Probed(me.PeerURLs, true)
+		}
 	}
-	if len(urls) > 0 && ac.answersAt(ctx, urls) == nil {
-		ac.Detector.Probed(true)
-		return
-	}
-	_ = backoff.Sleep(ctx, ac.o.electionTimeout()) // the caller checks ctx
+	ac.pauseUnlessSeated(ctx, ac.o.electionTimeout())
 }
 
-// probeThrough asks another member to call the stored peer URLs of this one, and pauses unless that succeeds.
+// probeThrough asks another member to call the stored peer URLs of this one, and pauses unless that seats it.
 func (ac *Controller) probeThrough(ctx context.Context, other *member.Member) {
 	pause := ac.o.Tick
 	if ac.Connected(uint64(other.ID)) {
 		limited, cancel := context.WithTimeout(ctx, ac.o.Timeout+remoteLookUp)
 		defer cancel()
 		if c, err := ac.parts.Peers.Info(limited, uint64(other.ID), &peerpb.InfoRequest{Probe: ac.id}); err == nil {
-			reached := slices.Contains(c.Probed, ac.Detector.Info().Process)
-			if ac.Detector.Probed(reached); reached {
-				return
+			var stored []string
+			if i := slices.IndexFunc(c.Members, func(m *rpcpb.Member) bool { return m.ID == ac.id }); i >= 0 {
+				stored = c.Members[i].PeerURLs
 			}
+			ac.Detector.Probed(stored, slices.Contains(c.Probed, ac.Detector.Info().Process))
 			pause = ac.o.electionTimeout()
 		}
 	}
-	_ = backoff.Sleep(ctx, pause) // the caller checks ctx
+	ac.pauseUnlessSeated(ctx, pause)
+}
+
+func (ac *Controller) pauseUnlessSeated(ctx context.Context, pause time.Duration) {
+	if !ac.Detector.Seated() {
+		_ = backoff.Sleep(ctx, pause) // the caller checks ctx
+	}
 }

@@ -1,6 +1,6 @@
 package mutation
 
-// movedMutations returns bugs by which a clone takes part in its original's place.
+// movedMutations returns bugs by which a clone takes part in its original's place, or the reverse.
 func movedMutations() []Mutation {
 	const dir = "internal/forming/splitbrain/"
 	return []Mutation{
@@ -22,6 +22,12 @@ func movedMutations() []Mutation {
 		{"moved-member-counts-a-wiped-voter", dir + "moved.go",
 			" && (a.Info.Origin != 0 || self.Origin == 0)",
 			""},
+		{"replaced-member-keeps-its-seat", dir + "gate.go",
+			"det.noteListing(m)",
+			"_ = m"},
+		{"replaced-member-trusts-its-old-address", dir + "moved.go",
+			"if s.listed != (listing{}) && ",
+			"if false && s.listed != (listing{}) && "},
 		{"moved-member-trusts-a-deposed-leader", dir + "round.go",
 			"if c, err := det.askOnce(ctx, q.to, r); err == nil {",
 			"if c, err := det.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: r.Confirmed && matters, Report: r.Report}); err == nil {"},
