@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/splitbrain"
 )
 
@@ -16,6 +17,8 @@ type cloner struct {
 	// clones of the originals, the laggards would be a majority.
 	originals, witnesses, laggards []*station
 	clones                         []*station
+	// witnessed is true if a witness has run beside the clones, so that they may have taken over.
+	witnessed bool
 }
 
 // Cloned runs the drill of clones for a seed. It must be called in a testing/synctest bubble.
@@ -132,6 +135,7 @@ func (u *cloner) disturb() {
 			u.crash(s.member)
 			u.startAll(slices.Concat(u.clones, u.laggards)...)
 		}
+		u.witnessed = u.witnessed || slices.ContainsFunc(u.witnesses, (*station).runs)
 		u.watch(time.Duration(u.rng.Int64N(int64(5 * time.Second))))
 	}
 }
@@ -169,12 +173,37 @@ func (u *cloner) checkHas(s *station, owed, got keySet) {
 }
 
 // endClones stops the clones, and starts all other members. Those that were never cloned must serve.
+//
+// Nothing can stop originals that have a quorum with members that have missed the move. If there may be such members,
+// they first learn of it from the others.
 func (u *cloner) endClones() {
 	u.timeline.add("fault", "begins: the originals return")
 	u.crash(membersAt(u.clones)...)
 	u.mend()
-	u.startAll(slices.Concat(u.originals, u.witnesses, u.laggards)...)
-	for _, s := range slices.Concat(u.witnesses, u.laggards) {
+	others := slices.Concat(u.witnesses, u.laggards)
+	if u.witnessed && slices.ContainsFunc(others, u.mayMissMove) {
+		u.startAll(others...)
+		u.awaitAllWrites(others)
+	}
+	u.startAll(slices.Concat(u.originals, others)...)
+	u.awaitAllWrites(others)
+}
+
+// mayMissMove reports whether a member is down, or does not list the addresses of all clones.
+func (u *cloner) mayMissMove(s *station) bool {
+	n, life := s.live()
+	if n == nil {
+		return true
+	}
+	list, _ := n.MemberList(life, false) // cannot fail
+	return slices.ContainsFunc(u.clones, func(clone *station) bool {
+		return !slices.ContainsFunc(list, func(m *rpcpb.Member) bool { return slices.Contains(m.PeerURLs, clone.url) })
+	})
+}
+
+// awaitAllWrites checks that each member of a group serves, and has all acknowledged writes.
+func (u *cloner) awaitAllWrites(group []*station) {
+	for _, s := range group {
 		owed := u.acknowledged()
 		u.checkHas(s, owed, u.awaitKeys(s))
 	}
