@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -13,15 +14,19 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/server/membership"
 )
 
 // newcomer adds the configuration of a member that joins the running cluster. It returns the index of
@@ -417,5 +422,43 @@ func TestPromoteWaitsForEntries(t *testing.T) {
 			return err
 		})
 		c.voter(i)
+	})
+}
+
+// onlyOneChange is a membership.ChangeLog whose member stops after one change.
+type onlyOneChange struct {
+	membership.ChangeLog
+	used bool
+}
+
+func (l *onlyOneChange) ChangeMembers(ctx context.Context, number uint64, build func(member.Request) *raftpb.ConfChange) error {
+	if l.used {
+		return errs.ErrStopped
+	}
+	l.used = true
+	return l.ChangeLog.ChangeMembers(ctx, number, build)
+}
+
+// All members stop between the two steps of member remove --missing, so they restart with a learner that never runs.
+func TestRestartWhileFinishingARebuild(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		changes := c.nodes[0].Members.changes
+		options := changes.ChangeOptions
+		options.Replicated = &onlyOneChange{ChangeLog: options.Replicated}
+		if _, err := membership.NewChanges(changes.Membership, options).FinishRebuild(t.Context()); !errors.Is(err, errs.ErrStopped) {
+			t.Fatalf("got %v, want an interruption", err)
+		}
+		c.stopAll()
+		c.run()
+		put(t, c.nodes[1], "k", "v")
+		if got := c.members(1); got != 4 {
+			t.Fatalf("the cluster restarts with %d members", got)
+		}
+		members, err := c.nodes[1].MemberRemove(t.Context(), restored.EndID)
+		if err != nil || len(members) != 3 || !c.nodes[1].data.Members().Removed(restored.EndID) {
+			t.Errorf("the repeated command leaves %v, with the error %v", members, err)
+		}
 	})
 }
