@@ -6,7 +6,8 @@
 //   - Its archives can be listed, verified, restored and continued, also after a change of the key.
 //   - Its secrets and credentials keep working, and revoked credentials stay revoked.
 //   - Its dumps load, and a new dump of the same keys has the same text.
-//   - A rebuild or an order that it has begun can be finished, and the files that it has kept can be read.
+//   - A rebuild or an order that it has begun can be finished, also in the middle of its swap, and the files that it
+//     has kept can be read.
 //   - So can a restore or a recovery by a command that no longer exists, and the rebuild on a read replica.
 //   - A cluster that has begun empty beside its backups serves, and these backups can still be restored.
 //   - A copy that it has made does not replace production.

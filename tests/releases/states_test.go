@@ -15,7 +15,10 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -194,6 +197,64 @@ func TestOldInvitations(t *testing.T) {
 	f.rejoin(t, f.Members[:voters], "--endpoints", replica.ClientURL, "--user", "root:"+password)
 	f.wantWhole(t, want)
 }
+
+// killSwap runs a rebuild of a release on a member, and kills it just before the old files move. It needs strace.
+func (f *folder) killSwap(t *testing.T, r *release, m *cluster.Member) {
+	strace := []string{"-f", "-P", filepath.Join(m.Dir, "member"), "-e", "inject=/^rename:error=EIO:signal=KILL"}
+	_, err := f.command("strace", m, append(strace, r.program(t), "rebuild", "--on", m.Name)...)
+	if _, missing := os.Stat(filepath.Join(m.Dir, layout.NewMember, layout.Journal)); missing != nil {
+		t.Fatalf("%v; the rebuild has ended with: %v", missing, err)
+	}
+}
+
+// The command rebuild was killed before, between or after the two renames of its swap.
+func TestOldInterruptedSwap(t *testing.T) {
+	t.Parallel()
+	r := lastWithOldWays
+	for renamed := range 3 {
+		t.Run(fmt.Sprint(renamed, " renames"), func(t *testing.T) {
+			f, want := storedFolder(t, r.number+"-swap-interrupted", func(f *folder) []string {
+				f.useJoin(r.program(t), f.Size())
+				f.Start(t)
+				awaitLevel(t, nil, r.level, f.Members...)
+				fill(t, f.Etcd(t, 0))
+				addUsers(t, f.Etcd(t, 0))
+				values := valuesOf(t, "root", f.Members[0].ClientURL)
+				f.Kill()
+				f.killSwap(t, r, f.Members[0])
+				return values
+			})
+			f.useJoin(cluster.Program(t), f.Size())
+			first := f.Members[0]
+			in := func(names ...string) string { return filepath.Join(first.Dir, filepath.Join(names...)) }
+			journal, _, err := statefile.Read[swapJournal](vfs.OS(), in(layout.NewMember, layout.Journal))
+			must.OK(t, err)
+			renames := [][2]string{{in("member"), in(journal.Kept)}, {in(layout.NewMember, "member"), in("member")}}
+			for _, paths := range renames[:renamed] {
+				must.OK(t, os.Rename(paths[0], paths[1]))
+			}
+			if renamed == 1 {
+				_, err := output(f.sockets, cluster.Program(t), first.Args()...)
+				if err == nil || !strings.Contains(err.Error(), "repeat that command") {
+					t.Fatalf("a start between the renames: %v", err)
+				}
+			}
+			must.Get(f.command(cluster.Program(t), first, "rebuild", "--on", first.Name))(t)
+			keptFiles(t, first)
+			first.Restart(t)
+			f.rejoin(t, f.Members[1:])
+			f.wantWhole(t, want)
+		})
+	}
+}
+
+// swapJournal has the name under which a swap keeps the old files.
+type swapJournal struct {
+	Kept string `json:"kept"`
+}
+
+// Check implements statefile.Value.
+func (swapJournal) Check() error { return nil }
 
 // emptyAnswers describe a cluster that has begun empty beside the backups of an earlier one.
 type emptyAnswers struct {
