@@ -4,18 +4,27 @@ package rebuild
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -92,4 +101,72 @@ func TestTablesIncludeTheWALBesideDamagedRows(t *testing.T) {
 	if s.contents != nil || s.Problem != "" {
 		t.Errorf("got the contents %v and the problem %q", s.contents, s.Problem)
 	}
+}
+
+// unrelatedArchive returns the archive of another cluster with one key, and the name of its only log. Its snapshot
+// declares a size, or its real size for 0.
+func unrelatedArchive(t *testing.T, declared int64) (_ *archive.Archive, logName string) {
+	raise := member.Raise{Level: member.OwnerLevel, Origin: oldOrigin, Version: "3.7.0"}
+	early := appendRequests(nil, &request{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{Ver: raise.String()}})
+	all := appendRequests(early, &request{Put: &rpcpb.PutRequest{Key: []byte("k")}})
+	path := filepath.Join(t.TempDir(), "db")
+	m := must.Get(apply.Open(path, apply.Options{}))(t)
+	var file bytes.Buffer
+	must.OK(t, m.Replay(early), m.Close(), replay.WriteSnapshot(&file, path))
+
+	a := must.Get(archive.Access{URL: t.TempDir()}.Open(nil))(t)
+	at := archive.PositionOf(oldOrigin, early[len(early)-1])
+	size := cmp.Or(declared, int64(file.Len()))
+	must.OK(t, a.WriteSnapshot(t.Context(), archive.Snapshot{At: at, Revision: 1, UnixMs: 1}, size, &file))
+	l, object, err := a.EncodeLog(archive.Header{From: at}, all[len(early):])
+	must.OK(t, err, a.Write(t.Context(), l.Name(), object))
+	return a, l.Name()
+}
+
+// listedChoices returns the refusal of a rebuild that must choose between a directory and an archive, and reports whether
+// it has begun to replay the archive. No temporary file may be left.
+func listedChoices(t *testing.T, d datadir.Dir, a *archive.Archive) (text string, replayed bool) {
+	temporary := t.TempDir()
+	t.Setenv("TMPDIR", temporary)
+	m := machineAt(d, nil)
+	m.Progress = func(stage string, _, _ int64) { replayed = replayed || strings.HasPrefix(stage, "counting the keys") }
+	_, err := Rebuild(t.Context(), m, Options{Archive: a})
+	if text = fmt.Sprint(err); !strings.Contains(text, "--use archive") {
+		t.Fatalf("got %v, want a list of choices", err)
+	}
+	if left := must.Get(os.ReadDir(temporary))(t); len(left) > 0 {
+		t.Errorf("the replay has left %v", left)
+	}
+	return text, replayed
+}
+
+const notCounted = "keys not counted"
+
+func TestLargeArchiveIsNotCounted(t *testing.T) {
+	d, _ := stoppedMember(t)
+	small, _ := unrelatedArchive(t, 0)
+	if text, _ := listedChoices(t, d, small); strings.Contains(text, notCounted) {
+		t.Errorf("a small archive: %s", text)
+	}
+	atLimit, _ := unrelatedArchive(t, maxReplayBytes)
+	if _, replayed := listedChoices(t, d, atLimit); !replayed {
+		t.Error("an archive at the limit is not replayed")
+	}
+	large, _ := unrelatedArchive(t, maxReplayBytes+1)
+	if text, replayed := listedChoices(t, d, large); replayed || !strings.Contains(text, notCounted) {
+		t.Errorf("replayed is %t, and the refusal is: %s", replayed, text)
+	}
+}
+
+func TestSlowArchiveIsNotCounted(t *testing.T) {
+	d, _ := stoppedMember(t)
+	a, logName := unrelatedArchive(t, 0)
+	synctest.Test(t, func(t *testing.T) {
+		a.Store = slowObject{a.Store, logName}
+		began := time.Now()
+		text, replayed := listedChoices(t, d, a)
+		if took := time.Since(began); took != maxReplayTime || !replayed || !strings.Contains(text, notCounted) {
+			t.Errorf("after %v, replayed is %t, and the refusal is: %s", took, replayed, text)
+		}
+	})
 }
