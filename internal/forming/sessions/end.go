@@ -87,11 +87,10 @@ func EndInPlace(m *apply.Machine) (Report, error) {
 // end replaces the sessions by stand-ins, and adds those to the report.
 func end(ctx context.Context, m *apply.Machine, sessions []fate, r *Report) error {
 	e := ending{m: m, standIns: standIns{}}
-	for _, s := range sessions {
-		if err := e.grant(s, r); err != nil {
-			return err
-		}
+	if err := e.grant(sessions); err != nil {
+		return err
 	}
+	e.reportLongLocks(sessions, r)
 	if err := e.moveKeys(ctx, sessions); err != nil {
 		return err
 	}
@@ -112,35 +111,50 @@ type ending struct {
 	standIns standIns
 }
 
-// grant creates the stand-in of a session, unless that has no keys.
-func (e ending) grant(s fate, r *Report) error {
-	if len(s.moved) == 0 {
-		return nil
-	}
-	id := e.unusedID(s.ID)
-	// The stand-in has its whole TTL, because the lost writes may include a renewal.
-	if _, err := e.m.Leases.Grant(id, s.TTL, e.m.Leases.Details(s.ID)); err != nil {
-		return err
-	}
-	e.standIns[s.ID] = id
-	if !isShort(s.Lease) {
-		var renamed []string
-		for _, key := range s.moved {
-			renamed = append(renamed, e.standIns.key(key, s.ID))
+// grant creates a stand-in for each session that has keys.
+func (e ending) grant(sessions []fate) error {
+	replaced := map[lease.ID]lease.Lease{}
+	for _, s := range sessions {
+		if len(s.moved) > 0 {
+			id := e.unusedID(s.ID, replaced)
+			replaced[id] = s.Lease
+			e.standIns[s.ID] = id
 		}
-		r.LongLocks.add(id, s.TTL, renamed)
+	}
+	// bbolt splits a leaf only at a commit, so inserting in any other order takes quadratic time.
+	for _, id := range slices.Sorted(maps.Keys(replaced)) {
+		session := replaced[id]
+		// The stand-in has its whole TTL, because the lost writes may include a renewal.
+		if _, err := e.m.Leases.Grant(id, session.TTL, e.m.Leases.Details(session.ID)); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
+// reportLongLocks adds the stand-ins with a long TTL to a report.
+func (e ending) reportLongLocks(sessions []fate, r *Report) {
+	for _, s := range sessions {
+		if isShort(s.Lease) {
+			continue
+		}
+		var renamed []string
+		for _, key := range s.moved {
+			renamed = append(renamed, e.standIns.key(key, s.ID))
+		}
+		r.LongLocks.add(e.standIns[s.ID], s.TTL, renamed)
+	}
+}
+
 // unusedID returns an id for the stand-in of a session. It depends on the raised revision, so no client knows it.
 // It is positive and has 16 hexadecimal digits, so that it looks the same with and without leading zeros.
-func (e ending) unusedID(session lease.ID) lease.ID {
+func (e ending) unusedID(session lease.ID, reserved map[lease.ID]lease.Lease) lease.ID {
 	input := binary.BigEndian.AppendUint64(nil, uint64(e.m.KV.Revision()))
 	input = binary.BigEndian.AppendUint64(input, uint64(session))
 	for sum := sha256.Sum256(input); ; sum = sha256.Sum256(sum[:]) {
 		id := lease.ID(1<<62 | binary.BigEndian.Uint64(sum[:])>>2)
-		if _, used := e.m.Leases.Get(id); !used {
+		_, isReserved := reserved[id]
+		if _, used := e.m.Leases.Get(id); !used && !isReserved {
 			return id
 		}
 	}

@@ -41,11 +41,11 @@ const month = 30 * 24 * 3600
 // data is a data file, which is open except during end.
 type data struct {
 	*apply.Machine
-	t    *testing.T
+	t    testing.TB
 	path string
 }
 
-func newData(t *testing.T, level member.Level) *data {
+func newData(t testing.TB, level member.Level) *data {
 	d := &data{t: t, path: filepath.Join(t.TempDir(), "db")}
 	d.open()
 	t.Cleanup(func() { _ = d.Close() })
