@@ -127,7 +127,6 @@ func (c *Config) rebuildOptions(o RebuildOptions) (r rebuild.Options, err error)
 		Use:       o.Use,
 		Target:    archive.Target{At: o.At, Revision: o.Rev},
 		Undo:      o.Undo,
-		Voters:    c.machineSettings().Voters(),
 		DryRun:    true,
 	}
 	if o.Position != "" {

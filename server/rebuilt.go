@@ -18,9 +18,6 @@ func (n *Node) describeRebuild() *coorddpb.Rebuild {
 		return nil
 	}
 	r := proto.CloneOf(peerInfo.Predecessor.Rebuild)
-	if n.cfg.Expect > 0 && n.cfg.Expect >= len(n.cfg.Join) {
-		r.ExpectedVoters = min(r.ExpectedVoters, uint32(n.cfg.Expect))
-	}
 	voters := slices.DeleteFunc(slices.Clone(peerInfo.Members), (*rpcpb.Member).GetIsLearner)
 	r.Unfinished = restored.Unfinished(peerInfo, r)
 	for _, old := range r.Voters {

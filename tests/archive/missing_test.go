@@ -128,6 +128,81 @@ func TestStrangersAtFormerAddresses(t *testing.T) {
 	}
 }
 
+func enableAuthAt(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	run(t, nil, "user", "add", "root:pw", "--endpoints", m.ClientURL)
+	run(t, nil, "auth", "enable", "--endpoints", m.ClientURL)
+}
+
+// awaitVoters waits until a member lists a number of voters.
+func awaitVoters(t *testing.T, m *cluster.Member, want int) {
+	t.Helper()
+	cluster.Eventually(t, waitTimeout, func() error {
+		info := must.Get(new(ask.Port).Info(limited(t), ask.Address{URL: m.PeerURL}, &peerpb.InfoRequest{}))(t)
+		if got := len(slices.DeleteFunc(info.Members, (*rpcpb.Member).GetIsLearner)); got != want {
+			return fmt.Errorf("the cluster has %d voters, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// rebuildWithAuth enables authentication, and rebuilds a running cluster on one member. The other members then join one
+// after another. They have no certificates, so only an unfinished rebuild admits them.
+func rebuildWithAuth(t *testing.T, rebuilt *cluster.Member, others []*cluster.Member) {
+	t.Helper()
+	enableAuthAt(t, rebuilt)
+	rebuilt.Stop()
+	wipe(t, others...)
+	prints(t, "Rebuilt", rebuildOn(rebuilt)...)
+	rebuilt.Restart(t)
+	for i, m := range others {
+		if r := reportedRebuild(t, rebuilt); !r.GetUnfinished() {
+			t.Fatalf("the rebuild is finished without %s: %v", m.Name, r)
+		}
+		prints(t, "is ready to join", rejoinOn(m, "--endpoints", rebuilt.ClientURL, "--user", "root:pw")...)
+		m.Restart(t)
+		awaitVoters(t, rebuilt, i+2)
+	}
+	if r := reportedRebuild(t, rebuilt); r.GetUnfinished() {
+		t.Errorf("the rebuild still waits: %v", r)
+	}
+}
+
+func TestAllVotersJoinARebuiltReplica(t *testing.T) {
+	testlong.Skip(t)
+	t.Parallel()
+	c, voters, r1 := stoppedWithReplica(t)
+	c.Start(t)
+	rebuildWithAuth(t, r1, voters)
+}
+
+// All members keep the --join and --expect of the first start.
+func TestRebuildIgnoresOutdatedExpect(t *testing.T) {
+	testlong.Skip(t)
+	t.Run("grown", func(t *testing.T) {
+		t.Parallel()
+		c := joined(t, "--bcrypt-cost", "4")
+		c.Start(t)
+		c.AwaitLevel(t)
+		first, added := c.Members[0], cluster.NewMember(t, "m4", "--join", c.Members[0].PeerURL)
+		added.Restart(t)
+		awaitVoters(t, first, 4)
+		put(t, c.Native(t, 0), "k", "v")
+		rebuildWithAuth(t, first, append(c.Members[1:], added))
+	})
+	t.Run("shrunk", func(t *testing.T) {
+		t.Parallel()
+		c := joined(t, "--bcrypt-cost", "4")
+		c.Start(t)
+		c.AwaitLevel(t)
+		first, removed := c.Members[0], c.Members[2]
+		awaitOutput(t, "emoved", "member", "remove", removed.Name, "--endpoints", first.ClientURL)
+		removed.Kill()
+		put(t, c.Native(t, 0), "k", "v")
+		rebuildWithAuth(t, first, c.Members[1:2])
+	})
+}
+
 // With authentication and without certificates, a read replica is announced and joins during a rebuild. That removes
 // the announced id, which must not count as a voter that has joined.
 func TestOnlyVotersFinishARebuild(t *testing.T) {
@@ -139,8 +214,7 @@ func TestOnlyVotersFinishARebuild(t *testing.T) {
 	m1, m2, m3 := c.Members[0], c.Members[1], c.Members[2]
 	asRoot := func(args ...string) []string { return append(args, "--endpoints", m1.ClientURL, "--user", "root:pw") }
 	put(t, c.Native(t, 0), "k", "v")
-	run(t, nil, "user", "add", "root:pw", "--endpoints", m1.ClientURL)
-	run(t, nil, "auth", "enable", "--endpoints", m1.ClientURL)
+	enableAuthAt(t, m1)
 	c.Kill()
 	wipe(t, m2, m3)
 	prints(t, "Rebuilt", rebuildOn(m1)...)
@@ -149,21 +223,12 @@ func TestOnlyVotersFinishARebuild(t *testing.T) {
 	replica := cluster.NewMember(t, "r1", "--replica", "--join", m1.PeerURL)
 	awaitOutput(t, "added", asRoot("member", "add", "r1", "--replica", "--peer-urls", replica.PeerURL)...)
 	replica.Restart(t)
-	awaitVoters := func(want int) {
-		cluster.Eventually(t, waitTimeout, func() error {
-			info := must.Get(new(ask.Port).Info(limited(t), ask.Address{URL: m1.PeerURL}, &peerpb.InfoRequest{}))(t)
-			if got := len(slices.DeleteFunc(info.Members, (*rpcpb.Member).GetIsLearner)); got != want {
-				return fmt.Errorf("the cluster has %d voters, want %d", got, want)
-			}
-			return nil
-		})
-	}
-	awaitVoters(2)
+	awaitVoters(t, m1, 2)
 	if r := reportedRebuild(t, m1); !r.GetUnfinished() {
 		t.Fatalf("with two of three voters, the rebuild is finished: %v", r)
 	}
 	m3.Restart(t)
-	awaitVoters(3)
+	awaitVoters(t, m1, 3)
 
 	// The rebuild stays finished when the cluster shrinks.
 	awaitOutput(t, "emoved", asRoot("member", "remove", m3.Name)...)

@@ -53,6 +53,10 @@ func Of(ctx context.Context, s Settings) rebuild.Machine {
 		Joins:           len(s.Join) > 0,
 		Replica:         s.Replica,
 	}
+	// Only a cluster that has grown lists more members in --join than it was bootstrapped with.
+	if s.Expect >= len(s.Join) {
+		m.Expect = s.Expect
+	}
 	m.Host, _ = os.Hostname()
 	if IsDefault(m.PeerURLs) {
 		// The default is no setting, so the address in the member's data goes before it.
@@ -94,13 +98,4 @@ func Rebuild(ctx context.Context, m rebuild.Machine, o rebuild.Options) (*rebuil
 		plan.Order = ""
 	}
 	return plan, err
-}
-
-// Voters returns the number of voters that the settings show, or 0. A cluster that has grown lists more members in
-// --join than it was bootstrapped with.
-func (s Settings) Voters() int {
-	if s.Expect < len(s.Join) {
-		return 0
-	}
-	return s.Expect
 }

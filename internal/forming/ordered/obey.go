@@ -106,7 +106,6 @@ func Obey(ctx context.Context, c Config) (err error) {
 	}
 	w.options.Archive = c.Archive
 	w.options.BackupDir = c.BackupDir
-	w.options.Voters = c.Voters()
 	w.notice = startNotice(c.OnWait, c.Logger)
 	defer w.notice.end()
 	stop := c.Network.Answer(w.answer)

@@ -18,13 +18,7 @@ func (r *rebuilding) formerMembers(state *Source) []*member.Member {
 	if r.copies {
 		return r.replacedByCopy(state)
 	}
-	known := slices.Clone(r.PeerURLs)
-	for _, to := range r.Addresses {
-		known = append(known, to.URL)
-	}
-	members := r.membersOf(state)
-	here := slices.ContainsFunc(members, func(m *member.Member) bool { return overlap(m.PeerURLs, known) })
-	if here || state.Kind == Directory {
+	if members := r.membersOf(state); r.listsAny(members) || state.Kind == Directory {
 		return members
 	}
 	if r.own.id == 0 {
@@ -34,21 +28,57 @@ func (r *rebuilding) formerMembers(state *Source) []*member.Member {
 	return r.own.members
 }
 
-// formerSize returns the number of voters that the old cluster has had, or was to have after its own rebuild.
+// listsAny reports whether the settings have the address of one of the members.
+func (m *Machine) listsAny(members []*member.Member) bool {
+	known := slices.Clone(m.PeerURLs)
+	for _, to := range m.Addresses {
+		known = append(known, to.URL)
+	}
+	return slices.ContainsFunc(members, func(listed *member.Member) bool { return overlap(listed.PeerURLs, known) })
+}
+
+// expectedVoters returns the number of voters with which the rebuild is finished, unless the operator gives one.
 //
-// The new cluster stops admitting its former voters at this number; see [restored.Awaits]. If the voters that had not
-// joined did not count, one of them could use up the place of a member that rejoin has already prepared.
-func (r *rebuilding) formerSize(chosen, state *Source) int {
-	size := cmp.Or(len(votersOf(r.formerMembers(state))), len(votersOf(r.membersOf(state))))
-	// Only a directory has the record of a rebuild.
+// The new cluster stops admitting its former voters at this number; see [restored.Awaits]. If it were too low, the last
+// ones could not join, although rejoin has prepared them. --expect is outdated after each change of members, so it
+// counts only where the data cannot know the number.
+func (r *rebuilding) expectedVoters(chosen, state *Source) int {
+	former := r.formerMembers(state)
+	if r.copies {
+		return cmp.Or(r.Expect, len(votersOf(former)), 1)
+	}
 	dir := chosen
 	if chosen.Kind != Directory && sameCluster(r.own, chosen) {
 		dir = r.own
 	}
+	if dir == r.own && dir.members != nil && dir.Index > state.Index {
+		// The members may have changed since an earlier state.
+		former = dir.members
+	}
+	size := cmp.Or(r.votersWithThis(former), len(votersOf(r.membersOf(state))))
 	if earlier := dir.record.Predecessor.GetRebuild(); restored.Unfinished(dir.asPeerInfo(), earlier) {
-		return max(size, int(earlier.ExpectedVoters))
+		size = max(size, int(earlier.ExpectedVoters))
+	}
+	switch {
+	case !r.listsAny(r.membersOf(state)):
+		// The source has run on other machines.
+		return cmp.Or(r.Expect, size)
+	case dir.Kind != Directory || dir.members == nil:
+		// Only a directory shows whether its cluster was still waiting for the voters of an earlier rebuild.
+		return max(r.Expect, size)
 	}
 	return size
+}
+
+// votersWithThis counts the voters among members. If this machine had a member without a vote, such as a read replica,
+// it counts too, because the rebuild gives it a vote beside the others.
+func (m *Machine) votersWithThis(members []*member.Member) int {
+	isThis := func(listed *member.Member) bool { return overlap(listed.PeerURLs, m.PeerURLs) }
+	voters := votersOf(members)
+	if !slices.ContainsFunc(voters, isThis) && (m.Replica || slices.ContainsFunc(members, isThis)) {
+		return len(voters) + 1
+	}
+	return len(voters)
 }
 
 // unjoined names the voters that the member's present cluster still awaits after an earlier rebuild, and that are not

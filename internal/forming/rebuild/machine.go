@@ -34,6 +34,8 @@ type Machine struct {
 	Addresses []ask.Address
 	// Joins and Replica are set if the member has --join and --replica.
 	Joins, Replica bool
+	// Expect is the number of voters that the settings show, or 0. It may be outdated.
+	Expect int
 
 	Network ask.Network
 	// Dial is the field of [ask.Prober]. If it is nil, a member that does not answer is down.

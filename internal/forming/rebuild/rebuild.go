@@ -152,7 +152,7 @@ func (r *rebuilding) request() string {
 		r.Target.At.UnixMilli(),
 		r.Target.Revision,
 		r.Clock,
-		r.Voters,
+		cmp.Or(r.Voters, r.Expect),
 		r.PeerURLs,
 	)
 	if r.KeepLeases {
@@ -245,7 +245,7 @@ func (r *rebuilding) begin(ctx context.Context) (err error) {
 // Of the sources, it compares only a file in Options.Use. All others may have vanished or grown since, as an archive
 // does, and a repeated script must still succeed. So the plan says that they were not read.
 func (r *rebuilding) reuse(ctx context.Context, before *receipt, resumed bool) error {
-	if before.Request != r.request() {
+	if before.Request != r.request() || r.Voters != 0 && r.Voters != before.Plan.Voters {
 		return nil
 	}
 	now := r.checksumOfUse(ctx)
@@ -409,12 +409,11 @@ func (r *rebuilding) expectedState(chosen *Source) *Source {
 func (r *rebuilding) describe(chosen, state *Source) {
 	r.plan.Chosen = state
 	r.plan.Losses = r.losses(chosen, state, r.PeerURLs)
-	r.plan.Voters = cmp.Or(r.Voters, r.formerSize(chosen, state))
+	r.plan.Voters = cmp.Or(r.Voters, r.expectedVoters(chosen, state))
 	r.plan.Copy = r.copies || r.continuedCopy(chosen) != nil
 	if r.copies {
 		r.plan.OnSource = r.own.id != 0 && r.ownLooksOriginal(chosen) && !r.ownIsDetached()
 		r.plan.Unseen = nil
-		r.plan.Voters = cmp.Or(r.Voters, len(votersOf(r.formerMembers(state))), 1)
 	}
 	r.plan.Alarmed = slices.Contains(slices.Collect(maps.Values(state.alarms)), 0)
 	r.plan.Running = nil

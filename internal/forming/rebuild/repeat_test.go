@@ -101,6 +101,19 @@ func TestThreeRebuildsOnAnEmptyMachine(t *testing.T) {
 	}
 }
 
+func TestVotersCorrectAnUnusedResult(t *testing.T) {
+	from, s := stoppedMember(t)
+	m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
+	m.PeerURLs = s.self().PeerURLs
+	m.Expect = 3
+	for _, voters := range []int{0, m.Expect} {
+		plan := must.Get(Rebuild(t.Context(), m, Options{From: []datadir.Dir{from}, Voters: voters, Force: true}))(t)
+		if plan.Voters != max(voters, 1) {
+			t.Errorf("with --voters %d, the cluster of one waits for %d", voters, plan.Voters)
+		}
+	}
+}
+
 // copyData copies the data file of a stopped member.
 func copyData(t *testing.T, d datadir.Dir, to string) {
 	must.OK(t, os.WriteFile(to, must.Get(os.ReadFile(d.Data()))(t), 0o600))

@@ -50,8 +50,8 @@
 //     without the member and its seeds.
 //   - No automatic restore. It needs exactly the voters in --join and --expect, to prove that none has survived.
 //
-// A rebuild takes --expect as the number of voters to wait for. If that is too high, the finding rebuild-unfinished has
-// the step that ends the wait. If it is too low, the other voters can still rejoin.
+// A rebuild waits for as many voters as its data list. If only a backup is left, a higher --expect counts, and the
+// finding rebuild-unfinished has the step that ends that wait.
 //
 // # The newest data
 //

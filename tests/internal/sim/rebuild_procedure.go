@@ -150,7 +150,8 @@ func (u *rebuilder) admit(winner, s *station) {
 	if !s.runs() {
 		u.boot(s.member)
 	}
-	// A rebuilt read replica takes the place of one voter. Without --join, the last one is told to repeat the rejoin.
+	// A rebuilt read replica that its source does not list takes the place of one voter. Without --join, the last one
+	// is told to repeat the rejoin.
 	surplus := winner.reads && !u.production.join && !u.await(autoRestoreTime, func() bool { return s.running() != nil })
 	if surplus && u.prepare(winner, s) {
 		u.boot(s.member)

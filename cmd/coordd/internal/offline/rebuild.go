@@ -132,7 +132,6 @@ func (o *rebuildFlags) resolve(cmd *cobra.Command, c *embed.Config) (err error) 
 	if err := r.CheckChoice(); err != nil {
 		return exit.With(exit.Arguments, err)
 	}
-	r.Voters = cmp.Or(r.Voters, machine.Settings{Join: c.Join, Expect: c.Expect}.Voters())
 	sameBackups := o.lacksSettings || sameArchive(url, c.Archive.URL) && sameDir(r.BackupDir, c.Backup.Dir)
 	o.unlikeStart = !sameBackups || cmd.Flags().Changed("voters")
 	if r.From, err = o.from.parse(cmd); err != nil {
