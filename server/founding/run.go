@@ -19,7 +19,6 @@ import (
 	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/forming/ownaddr"
-	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -230,7 +229,7 @@ const seedPause = 10
 
 func (f *Formation) askSeed(ctx context.Context) func() error {
 	name, err := f.Seed(ctx)
-	next := seed{name: name, rules: restored.SessionRules}
+	next := seed{name: name}
 	if err != nil {
 		next = seed{doubt: "cannot restore the data from the archive: " + err.Error()}
 	}

@@ -2,7 +2,6 @@ package founding
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/internal/forming/restored"
@@ -24,7 +23,6 @@ func notRestored(who string) string {
 type seed struct {
 	name  string
 	doubt string // why the member would not begin now, or ""
-	rules uint32 // see restored.SessionRules; 0 if the member would keep the leases
 }
 
 // unread is the seed of a member whose first call of Config.Seed has not returned.
@@ -46,16 +44,10 @@ func (f *founder) differs(s seed) bool {
 	return f.Seeded && (s.name != f.seed.name || s.doubt != f.seed.doubt)
 }
 
-// agreement returns the seed for a new record. The founders end the sessions of the archive only if all of them have
-// the same rules for that. Otherwise their data would differ.
-func (f *founder) agreement(members []candidate) string {
-	otherRules := func(s sight) bool {
-		founds := slices.ContainsFunc(members, func(c candidate) bool { return c.ID == s.answer.Member.ID })
-		other := s.answer.Member.ID != f.state.ID // the sight of this member itself has no seed
-		return founds && other && (s.answer.Seed == nil || s.answer.Seed.rules != f.seed.rules)
-	}
+// agreement returns the seed for a new record. For an archive, it has the time at which the founders end the sessions.
+func (f *founder) agreement() string {
 	a := restored.Agreement{Position: f.seed.name}
-	if a.Position != "" && f.seed.rules != 0 && !slices.ContainsFunc(f.sights, otherRules) {
+	if a.Position != "" && !f.seed.restored() {
 		a.Time = f.Now()
 	}
 	return a.String()

@@ -145,7 +145,7 @@ func (f *founder) propose() error {
 		return nil
 	}
 	f.wantsSeed = false
-	r := &record{Cluster: f.NewID(), Members: members, Seed: f.agreement(members)}
+	r := &record{Cluster: f.NewID(), Members: members, Seed: f.agreement()}
 	return f.become(state{ID: f.state.ID, Turn: f.state.Turn, Record: r})
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/forming/restored"
 	"github.com/coordd/coordd/member"
 )
 
@@ -114,12 +115,13 @@ func (s *seed) toWire() *peerpb.FoundingSeed {
 	if s == nil {
 		return nil
 	}
-	return &peerpb.FoundingSeed{Name: s.name, Doubt: strings.ToValidUTF8(s.doubt, "?"), SessionRules: s.rules}
+	// Without the rules, a founder of release 0.9.0 would propose to keep the sessions.
+	return &peerpb.FoundingSeed{Name: s.name, Doubt: strings.ToValidUTF8(s.doubt, "?"), SessionRules: restored.SessionRules}
 }
 
 func seedFrom(s *peerpb.FoundingSeed) *seed {
 	if s == nil {
 		return nil
 	}
-	return &seed{s.Name, s.Doubt, s.SessionRules}
+	return &seed{s.Name, s.Doubt}
 }

@@ -14,16 +14,13 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
-// endSessions ends the sessions in the replayed data, at the time on which the founders have agreed. If that is zero,
-// one of them cannot do the same, so all keep the leases.
+// endSessions ends the sessions in the replayed data, at the time on which the founders have agreed.
 func (c *seeder) endSessions(ctx context.Context, agreed time.Time) (sessions.Report, error) {
+	// A stored agreement may lack the time. Other founders may have begun with it already, and all need the same data.
 	if agreed.IsZero() {
-		found, err := sessions.InFile(ctx, c.path())
-		if found {
-			c.Logger.Warn("the restore keeps the sessions, because an initial member runs another release; a lock that was " +
-				"released in the lost writes can have two holders: restart the programs that use locks and elections")
-		}
-		return sessions.Report{}, err
+		c.Logger.Warn("the restore keeps the sessions, because a release before 0.9.0 has begun it: " +
+			"restart the programs that use locks and elections")
+		return sessions.Report{}, nil
 	}
 	r, err := sessions.End(ctx, c.path(), sessions.Options{Now: agreed})
 	if err == nil {
