@@ -238,16 +238,25 @@ func TestFirstStartWaitsForAnUnreadableDirectory(t *testing.T) {
 	})
 }
 
+// shareSnapshotsAfterBootstrap bootstraps some members without --backup-dir, and restarts them with a shared one.
+func (c *cluster) shareSnapshotsAfterBootstrap(members ...int) {
+	goOn(c.begin(members...))
+	c.stopAll()
+	c.withSnapshots()
+	for i := range c.cfgs {
+		c.cfgs[i].Backup.Dir = c.cfgs[0].Backup.Dir
+	}
+	goOn(c.begin(members...))
+}
+
 // With --join, a wiped member joins. With etcd's flags, only a member that has never run does.
 func TestOneMemberJoinsWhileTheBucketIsDown(t *testing.T) {
 	inEachForm(t, false, func(t *testing.T, c *cluster, all []int) {
 		b := c.withBucket()
-		c.withSnapshots()
-		c.cfgs[2].Backup.Dir = c.cfgs[0].Backup.Dir
 		if c.cfgs[0].NewCluster {
 			all = all[:2]
 		}
-		goOn(c.begin(all...))
+		c.shareSnapshotsAfterBootstrap(all...)
 		c.saved(0, put(t, c.nodes[0], "k", "v"))
 		c.stop(2)
 		c.wipe(2)
@@ -265,9 +274,7 @@ func TestLateMemberWaitsForALeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		c.withSnapshots()
-		c.cfgs[2].Backup.Dir = c.cfgs[0].Backup.Dir
-		goOn(c.begin(0, 1))
+		c.shareSnapshotsAfterBootstrap(0, 1)
 		c.saved(0, put(t, c.nodes[0], "k", "v"))
 		c.stop(1)
 		time.Sleep(3 * time.Second)

@@ -65,9 +65,9 @@ func (d Directory) After(ctx context.Context, origin, index uint64, revision int
 	later := slices.DeleteFunc(all, func(s Saved) bool { return s.Revision <= revision })
 	return use(ctx, d.disk, func(op *operation) (newest string, _ error) {
 		for _, s := range later {
-			if its, reached := positionOf(s.Path); its == origin && reached > index {
+			if h := readHeader(s.Path); h.Origin == origin && h.Index > index {
 				newest = s.Path
-				index = reached
+				index = h.Index
 			}
 			op.progress()
 		}
@@ -75,16 +75,51 @@ func (d Directory) After(ctx context.Context, origin, index uint64, revision int
 	})
 }
 
-// positionOf returns the origin and the index of a snapshot, or zeros if it is unreadable.
-func positionOf(path string) (origin, index uint64) {
+// Header is what a snapshot shows of its cluster.
+type Header struct {
+	Path   string
+	Origin uint64
+	Index  uint64
+	// PeerURLs are those of all members.
+	PeerURLs []string
+}
+
+// Newest returns the newest snapshot of each origin. It passes over files that are unreadable, or have no origin.
+func (d Directory) Newest(ctx context.Context) ([]Header, error) {
+	all, err := d.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return use(ctx, d.disk, func(op *operation) (newest []Header, _ error) {
+		for _, s := range all {
+			h := readHeader(s.Path)
+			switch i := slices.IndexFunc(newest, func(other Header) bool { return other.Origin == h.Origin }); {
+			case h.Origin == 0:
+			case i < 0:
+				newest = append(newest, h)
+			case h.Index >= newest[i].Index:
+				newest[i] = h
+			}
+			op.progress()
+		}
+		return newest, nil
+	})
+}
+
+// readHeader returns the header of a snapshot, or the zero value if it is unreadable.
+func readHeader(path string) Header {
 	b, err := backend.Open(path, backend.Options{ReadOnly: true, TablesOnly: true})
 	if err != nil {
-		return 0, 0
+		return Header{}
 	}
 	defer b.Close() // error ignored: The file is only read.
 	members, err := member.Open(b)
 	if err != nil {
-		return 0, 0
+		return Header{}
 	}
-	return members.Origin(), b.Position().Index
+	h := Header{Path: path, Origin: members.Origin(), Index: b.Position().Index}
+	for _, m := range members.Members() {
+		h.PeerURLs = append(h.PeerURLs, m.PeerURLs...)
+	}
+	return h
 }

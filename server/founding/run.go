@@ -25,7 +25,7 @@ import (
 )
 
 // Config is the configuration of a Formation. All fields are required, except Expect, Replica, Seed, Restored,
-// Objection, LastCaller and OnWait.
+// Objection, ObjectionToJoin, LastCaller and OnWait.
 type Config struct {
 	// PeerURLs are the peer URLs of this member, in canonical form and sorted.
 	PeerURLs []string
@@ -51,6 +51,8 @@ type Config struct {
 	// Objection returns why this member must not begin empty, as the rest of a sentence about it, or "". One objection
 	// stops all founders, but keeps none from joining a cluster. It must not block, and is nil if there is a Seed.
 	Objection func() string
+	// ObjectionToJoin returns why this member must not join the cluster whose leader is at a URL, or "".
+	ObjectionToJoin func(ctx context.Context, url string) string
 	// Restored replaces Seed, and names data that an operator has restored. The member then joins no running cluster.
 	Restored string
 	// LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, and when.
@@ -287,13 +289,18 @@ func (f *Formation) ask(ctx context.Context, to place, q question) (answer, erro
 	return answerFrom(resp)
 }
 
-// joinCluster asks the leader of a running cluster to add this member. It returns nil if the leader
-// has refused that for now.
+// joinCluster asks the leader of a running cluster to add this member. It returns nil if this member
+// objects, or the leader has refused that for now.
 func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *running) (*Result, error) {
 	var result *Result
 	f.leader++
 	url, me := c.Leader[f.leader%len(c.Leader)], f.founder.self()
 	err := f.do(ctx, wg, func(ctx context.Context) func() error {
+		if f.ObjectionToJoin != nil {
+			if objection := f.ObjectionToJoin(ctx, url); objection != "" {
+				return func() error { f.founder.problem = objection; return nil }
+			}
+		}
 		ctx, cancel := nettimeout.WithTimeout(ctx, f.JoinTimeout)
 		defer cancel()
 		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{

@@ -18,17 +18,19 @@ var (
 	objectLike = regexp.MustCompile(`^([0-9a-f]{16})/.*?(\d{20})-[0-9a-f]{8}-`)
 )
 
-// Empty reports whether the archive has no backups. A directory that does not exist has none, unless its volume is
-// missing.
-func (a *Archive) Empty(ctx context.Context) (bool, error) {
+// Clusters returns the clusters that have backups, as in [Catalog.Clusters]. A directory that does not exist has none,
+// unless its volume is missing.
+func (a *Archive) Clusters(ctx context.Context) ([]*Cluster, error) {
 	if err := a.CheckVolume(ctx); err != nil {
-		return false, err
+		return nil, err
 	}
 	c, err := a.Load(ctx)
 	if errors.Is(err, errNoDirectory) {
-		return true, nil
+		return nil, nil
+	} else if err != nil {
+		return nil, err
 	}
-	return err == nil && len(c.Clusters) == 0, err
+	return c.Clusters, nil
 }
 
 // LoadWhole is like Load, but fails if the place evidently does not show all of an archive: its volume is missing, a copy

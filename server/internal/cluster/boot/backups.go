@@ -3,6 +3,7 @@ package boot
 // This file keeps a cluster from beginning empty beside a backup.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,10 +46,10 @@ func (b backups) objection(ctx context.Context) string {
 	if text := b.objectionOfDir(ctx); text != "" || b.Archive == nil {
 		return text
 	}
-	switch empty, err := b.Archive.Empty(ctx); {
+	switch clusters, err := b.Archive.Clusters(ctx); {
 	case err != nil:
 		return unreadable("--backup-url", err)
-	case !empty:
+	case len(clusters) > 0:
 		return b.besideBackup("--backup-url " + b.Archive.Location)
 	}
 	return ""
@@ -74,13 +75,17 @@ func unreadable(flag string, err error) string {
 
 // besideBackup returns the objection for a place that has backups, with the two ways out.
 func (c Config) besideBackup(place string) string {
-	away := "move them away"
-	if c.ContainerPID != 0 { // The image has no shell.
-		away = "remove them (with Helm, delete the claims backups-*, and then the pods)"
-	}
 	return fmt.Sprintf("must not begin empty, because %s has backups. If a data volume is only not mounted, mount it. "+
 		"To restore the backups, %s. To begin empty, %s, or give this cluster a place of its own",
-		place, c.howToRebuild(), away)
+		place, c.howToRebuild(), c.howToGiveUp())
+}
+
+// howToGiveUp returns the step after which the backups of this member stop nothing.
+func (c Config) howToGiveUp() string {
+	if c.ContainerPID != 0 { // The image has no shell.
+		return "remove them (with Helm, delete the claims backups-*, and then the pods)"
+	}
+	return "move them away"
 }
 
 // howToRebuild returns the steps of a rebuild from the backups of this member.
@@ -137,23 +142,30 @@ func (c Config) pauseSince(began time.Time, longest time.Duration) time.Duration
 	return min(max(time.Since(began)/10, c.Tick), longest)
 }
 
-// awaitEmptyBackups returns when the initial member n of Config.InitialCluster may create its files: no member that
-// answers has backups, or its cluster runs already. Meanwhile it tells the others of its own backups.
-func awaitEmptyBackups(ctx context.Context, c Config, n datadir.New) (err error) {
+// awaitEmptyBackups returns when the initial member n of Config.InitialCluster may create its files: no member has
+// backups, or its cluster runs already. Meanwhile it tells the others of its own backups.
+func awaitEmptyBackups(ctx context.Context, c Config, n datadir.New) error {
 	if !c.hasBackupSettings() && len(n.Members) == 1 {
 		return nil
 	}
+	check := newJoinCheck(c)
+	return c.await(ctx, n.Self, func(objection func() string) string { return c.reasonToWait(ctx, n, objection, check) })
+}
+
+// await returns when reasonToWait returns "". Meanwhile the member self shows that reason to doctor, and tells the
+// others its objection to an empty start.
+func (c Config) await(ctx context.Context, self member.ID, reasonToWait func(objection func() string) string) (err error) {
 	objection, stopWatching := watchBackups(ctx, c)
 	defer stopWatching()
 	stop := c.Network.Answer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-		self := &peerpb.FoundingMember{Id: uint64(n.Self), PeerUrls: c.PeerURLs}
-		return &peerpb.FoundResponse{Member: self, Reason: strings.ToValidUTF8(objection(), "?")}, nil
+		m := &peerpb.FoundingMember{Id: uint64(self), PeerUrls: c.PeerURLs}
+		return &peerpb.FoundResponse{Member: m, Reason: strings.ToValidUTF8(objection(), "?")}, nil
 	})
 	defer func() { err = errors.Join(err, stop()) }()
 
 	var logged string
 	for began := time.Now(); ; {
-		reason := c.reasonToWait(ctx, n, objection)
+		reason := reasonToWait(objection)
 		if reason == "" {
 			return ctx.Err()
 		}
@@ -196,23 +208,21 @@ func (c Config) askInitialPeer(ctx context.Context, url string) (initialPeer, er
 }
 
 // reasonToWait asks the other initial members once, and returns why n must not create its files yet, or "".
-func (c Config) reasonToWait(ctx context.Context, n datadir.New, objection func() string) string {
-	var others []string
-	for _, m := range n.Members {
-		if m.ID != n.Self {
-			others = append(others, m.PeerURLs...)
-		}
-	}
+func (c Config) reasonToWait(ctx context.Context, n datadir.New, objection func() string, check *joinCheck) string {
+	silent := slices.DeleteFunc(slices.Clone(n.Members), func(m member.Member) bool { return m.ID == n.Self })
 	var objections []string
 	var withData string
-	for _, a := range ask.All(ctx, 2*c.ElectionTimeout, others, c.askInitialPeer) {
+	for _, a := range ask.All(ctx, 2*c.ElectionTimeout, peerURLsOf(silent), c.askInitialPeer) {
+		if a.Err == nil {
+			silent = slices.DeleteFunc(silent, func(m member.Member) bool { return slices.Contains(m.PeerURLs, a.To) })
+		}
 		switch info := a.Value.info; {
 		case a.Value.confirmed && member.ID(info.ClusterId) == n.Cluster && lists(info, n.Self):
 			// Package splitbrain decides whether this member is new there, or has lost its files.
-			return ""
+			return check.objection(ctx, info)
 		case a.Value.confirmed:
-			withData = fmt.Sprintf("the member at %s serves cluster %v, which does not list this member. "+
-				"To join it, stop this member, and run `coordd rejoin` with its settings", a.To, member.ID(info.ClusterId))
+			withData = cmp.Or(check.objection(ctx, info), fmt.Sprintf("the member at %s serves cluster %v, which does not list "+
+				"this member. To join it, stop this member, and run `coordd rejoin` with its settings", a.To, member.ID(info.ClusterId)))
 		case info != nil && !info.Blank && withData == "":
 			withData = fmt.Sprintf("the member at %s has data, but no leader: start the members that are down. "+
 				"If all run, `coordd doctor` names the next step", a.To)
@@ -223,6 +233,12 @@ func (c Config) reasonToWait(ctx context.Context, n datadir.New, objection func(
 	if own := objection(); own != "" {
 		objections = slices.Insert(objections, 0, "the member at "+c.PeerURLs[0]+" "+own)
 	}
+	// Members share an archive, but each may have its own snapshots. etcd has no --backup-dir, so its users never wait.
+	if c.BackupDir != "" && len(silent) > 0 {
+		objections = append(objections, fmt.Sprintf("no member answers at %s, whose --backup-dir may have backups: start all "+
+			"initial members. If this cluster has never run, you can also bootstrap it without --backup-dir, and add that flag later",
+			strings.Join(peerURLsOf(silent), ", ")))
+	}
 	switch {
 	case len(objections) == 0:
 		return ""
@@ -230,6 +246,13 @@ func (c Config) reasonToWait(ctx context.Context, n datadir.New, objection func(
 		return withData
 	}
 	return objections[0]
+}
+
+func peerURLsOf(members []member.Member) (urls []string) {
+	for _, m := range members {
+		urls = append(urls, m.PeerURLs...)
+	}
+	return urls
 }
 
 // lists reports whether the cluster of a member has the member id.

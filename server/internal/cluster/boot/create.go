@@ -109,12 +109,12 @@ func joiner(ctx context.Context, cfg Config, rejoins bool) (newMember, error) {
 	if err != nil {
 		return newMember{}, err
 	}
-	// The last answer is one of the cluster that Find returns.
-	var predecessor *peerpb.Predecessor
+	// The last answer is one of the cluster that Find returns. A member that has no origin yet knows less than others.
+	var last *peerpb.InfoResponse
 	info := func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
 		answer, err := cfg.info(ctx, url)
-		if err == nil {
-			predecessor = answer.Predecessor
+		if err == nil && (answer.Origin != 0 || last.GetOrigin() == 0) {
+			last = answer
 		}
 		return answer, err
 	}
@@ -137,7 +137,20 @@ func joiner(ctx context.Context, cfg Config, rejoins bool) (newMember, error) {
 		return newMember{}, err
 	}
 	n := datadir.New{Self: member.ID(cluster.Self), Cluster: member.ID(cluster.ID), Members: cluster.Members}
-	return newMember{n, predecessor}, nil
+	check := newJoinCheck(cfg)
+	if check.objection(ctx, last) == "" {
+		return newMember{n, last.Predecessor}, nil
+	}
+	reasonToWait := func(func() string) string {
+		// The last answer stays valid while the cluster is down.
+		_, _ = find.Find(ctx)
+		return check.objection(ctx, last)
+	}
+	if err := cfg.await(ctx, n.Self, reasonToWait); err != nil {
+		return newMember{}, err
+	}
+	// The members may have changed meanwhile.
+	return joiner(ctx, cfg, rejoins)
 }
 
 // info asks the member at a peer URL about its cluster, as a member that is starting.
@@ -174,25 +187,26 @@ func former(ctx context.Context, cfg Config, seeds *seeder, planted restored.See
 		return answer, err
 	}
 	f, err := founding.New(founding.Config{
-		PeerURLs:    urls,
-		Join:        cfg.Join,
-		Expect:      cfg.Expect,
-		Replica:     cfg.Replica,
-		FS:          cfg.Dir.FS,
-		Dir:         cfg.Dir.WALDir(),
-		Seed:        seed,
-		Objection:   objection,
-		Ask:         network.Found,
-		Restored:    planted.Name,
-		LastCaller:  network.LastCaller,
-		AskToJoin:   askToJoin,
-		Guesser:     cfg.Guesser,
-		LookupHost:  cfg.LookupHost,
-		Pause:       cfg.Tick,
-		Timeout:     2 * cfg.ElectionTimeout,
-		JoinTimeout: 2 * cfg.RequestTimeout,
-		OnWait:      cfg.OnWait,
-		Logger:      cfg.Logger,
+		PeerURLs:        urls,
+		Join:            cfg.Join,
+		Expect:          cfg.Expect,
+		Replica:         cfg.Replica,
+		FS:              cfg.Dir.FS,
+		Dir:             cfg.Dir.WALDir(),
+		Seed:            seed,
+		Objection:       objection,
+		ObjectionToJoin: newJoinCheck(cfg).objectionAt,
+		Ask:             network.Found,
+		Restored:        planted.Name,
+		LastCaller:      network.LastCaller,
+		AskToJoin:       askToJoin,
+		Guesser:         cfg.Guesser,
+		LookupHost:      cfg.LookupHost,
+		Pause:           cfg.Tick,
+		Timeout:         2 * cfg.ElectionTimeout,
+		JoinTimeout:     2 * cfg.RequestTimeout,
+		OnWait:          cfg.OnWait,
+		Logger:          cfg.Logger,
 	})
 	if err != nil {
 		return newMember{}, err

@@ -21,6 +21,9 @@ func rejoining(cfg Config, how Action, record *restored.Rejoin) Config {
 	cfg.Network = oneCluster{cfg.Network, record}
 	cfg.Expect = 0
 	cfg.Restore = nil
+	// The operator has chosen the cluster, so no backup objects.
+	cfg.Archive = nil
+	cfg.BackupDir = ""
 	cfg.Replica = record.Replica
 	if how == join {
 		cfg.InitialCluster = "cluster=" + strings.Join(record.PeerURLs, ",cluster=")

@@ -7,8 +7,8 @@ func wipedMutations() []Mutation {
 	const splitbrain = "internal/forming/splitbrain/"
 	return []Mutation{
 		{"drill-empty-beside-an-archive", backups,
-			"case !empty:",
-			"case false && !empty:"},
+			"case len(clusters) > 0:",
+			"case len(clusters) < 0:"},
 		{"drill-empty-beside-snapshots", backups,
 			"case len(saved) > 0:",
 			"case len(saved) < 0:"},
@@ -18,6 +18,12 @@ func wipedMutations() []Mutation {
 		{"drill-empty-despite-the-backups-of-a-peer", backups,
 			"case a.Value.objection != \"\":",
 			"case false:"},
+		{"drill-empty-while-the-snapshots-are-down", backups,
+			"len(silent) > 0 {",
+			"len(silent) < 0 {"},
+		{"drill-empty-cluster-is-joined-beside-backups", "server/internal/cluster/boot/joincheck.go",
+			"case others == \"\":",
+			"case others == others[:]:"},
 		{"drill-empty-restore-beside-snapshots", seed,
 			"c.backups.objectionOfDir(ctx); objection != \"\" {",
 			"c.backups.objectionOfDir(ctx); false {"},
