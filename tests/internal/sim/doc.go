@@ -231,8 +231,8 @@
 // and if only one machine still has its snapshots. The checks compare the acknowledged writes with the keys in each
 // snapshot and on each timeline of the archive (backedUpKeys).
 //
-//   - No cluster begins empty. With etcd's flags, a member with a backup starts first, because a majority cannot know
-//     of the backups of a machine that is down.
+//   - No cluster begins empty, in any order of starts. With etcd's flags, a majority without settings for backups does,
+//     and the member with the backups must not join it.
 //   - Without a person's choice, neither a rebuild nor an automatic restore loses a write that one of its sources has.
 //     Each rebuilt cluster reaches the archive before the next loss, because an automatic restore ignores the snapshots
 //     of other clusters than the one that it restores.

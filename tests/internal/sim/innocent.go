@@ -181,6 +181,10 @@ func (u *innocent) configure(x *installation, founds bool, hosts ...*host) {
 			if u.adjust != nil {
 				u.adjust(h, cfg)
 			}
+			// With --backup-dir, the initial members ask each other before they have files.
+			if cfg.Backup.Dir != "" {
+				cfg.Network = h.member.forming()
+			}
 		}
 		if x.archive != nil {
 			x.archive.setUp(u.drill, h.member, nil, flags)

@@ -78,6 +78,8 @@ const (
 	wipedWithoutBucket
 	snapshotAheadOfArchive
 	oneBackupLeft
+	keeperStartsLast
+	keeperMeetsEmptyCluster
 	rebuildAbandoned
 	cloneBesideLaggard
 	cloneOverruled
@@ -161,12 +163,14 @@ var combinationNames = [combinations]string{
 	spentOrderOnEmptyDisks: "all members are wiped, and have a spent order",
 	secondOrder:            "second order replaces the result of the first",
 
-	wipedWithoutBucket:     "wiped members cannot reach their bucket",
-	snapshotAheadOfArchive: "automatic restore waits for a later snapshot",
-	oneBackupLeft:          "wiped members have only the snapshots of one machine",
-	rebuildAbandoned:       "rebuilt cluster is given up, and leaves its backups",
-	cloneBesideLaggard:     "clone meets only members that lack writes",
-	cloneOverruled:         "operator lets a clone vote",
+	wipedWithoutBucket:      "wiped members cannot reach their bucket",
+	snapshotAheadOfArchive:  "automatic restore waits for a later snapshot",
+	oneBackupLeft:           "wiped members have only the snapshots of one machine",
+	keeperStartsLast:        "wiped members start before the one that has the backups",
+	keeperMeetsEmptyCluster: "member with backups meets a cluster that has begun empty",
+	rebuildAbandoned:        "rebuilt cluster is given up, and leaves its backups",
+	cloneBesideLaggard:      "clone meets only members that lack writes",
+	cloneOverruled:          "operator lets a clone vote",
 
 	releasedLockEnded:   "restore ends the session of a lock that was released",
 	releasedLockKept:    "restore that keeps the leases brings back a released lock",

@@ -58,12 +58,32 @@ func (u *rebuilder) beginEmpty() {
 
 // serveEmpty starts the wiped members as an empty cluster, and later perhaps the survivors.
 func (u *rebuilder) serveEmpty(wiped, survivors []*station) {
+	if !u.bootstrapEmpty(wiped) {
+		return
+	}
+	u.shutDown(wiped...)
+	u.boot(membersAt(wiped)...)
+	if !u.awaitServing(membersAt(wiped)...) {
+		return
+	}
+	if u.snapshot != "" {
+		u.saveBeside(membersAt(wiped), u.dir)
+	}
+	if u.oneIn(2) {
+		u.boot(membersAt(survivors)...)
+	}
+	u.idle(3 * time.Second)
+}
+
+// bootstrapEmpty starts wiped members, and reports whether they serve. Beside a backup, they would wait, so they get
+// their settings for backups only with their next start.
+func (u *rebuilder) bootstrapEmpty(wiped []*station) bool {
 	u.reached(wipedMembersServe)
 	u.servesEmpty.Store(true)
 	u.emptyFrom, u.emptyUntil = u.now(), math.MaxInt64
-	// Beside a backup, the members would wait. So they get their settings for backups only with a restart.
 	var first atomic.Bool
 	first.Store(true)
+	defer first.Store(false)
 	for _, s := range wiped {
 		s.beganEmpty = true
 		s.set(func() {
@@ -79,22 +99,7 @@ func (u *rebuilder) serveEmpty(wiped, survivors []*station) {
 		})
 	}
 	u.boot(membersAt(wiped)...)
-	if !u.awaitServing(membersAt(wiped)...) {
-		return
-	}
-	first.Store(false)
-	u.shutDown(wiped...)
-	u.boot(membersAt(wiped)...)
-	if !u.awaitServing(membersAt(wiped)...) {
-		return
-	}
-	if u.snapshot != "" {
-		u.saveBeside(membersAt(wiped), u.dir)
-	}
-	if u.oneIn(2) {
-		u.boot(membersAt(survivors)...)
-	}
-	u.idle(3 * time.Second)
+	return u.awaitServing(membersAt(wiped)...)
 }
 
 // saveBeside saves a snapshot of a cluster in a directory, with a later time in its name than that of production.

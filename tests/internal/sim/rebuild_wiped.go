@@ -154,7 +154,9 @@ func (u *wiper) loseDisksOf(lost []*station) {
 		u.loseOtherBackups(keeper)
 	}
 	u.excuseDestroyed()
-	if !u.oneIn(4) {
+	if !u.kind.join && len(lost) == len(u.stations) && u.oneIn(3) {
+		u.startKeeperBesideEmpty(keeper)
+	} else if !u.oneIn(4) {
 		u.restartWiped(lost, keeper)
 	}
 	if u.failed() || u.leader() != nil {
@@ -210,12 +212,13 @@ func (u *wiper) restartWiped(lost []*station, keeper *station) {
 	if u.oneIn(2) {
 		started = u.stations
 	}
-	if !u.kind.join {
-		// With etcd's flags, a majority bootstraps without the members that are down, and cannot know of their backups.
-		u.startAll(keeper)
+	leads := func() bool { return u.leader() != nil }
+	if u.oneIn(2) {
+		u.reached(keeperStartsLast)
+		u.startAll(except(started, keeper)...)
+		u.await(autoRestoreTime, leads)
 	}
 	u.startAll(started...)
-	leads := func() bool { return u.leader() != nil }
 	if unreachable {
 		u.await(autoRestoreTime, leads)
 		u.setWeather(bucketWeather{})
@@ -225,6 +228,30 @@ func (u *wiper) restartWiped(lost []*station, keeper *station) {
 	} else if archived := u.archivedKeys(); u.kind.restores && archived != nil && len(visible.without(archived)) > 0 {
 		u.reached(snapshotAheadOfArchive)
 	}
+}
+
+// startKeeperBesideEmpty lets all other members bootstrap without settings for backups, which nothing can prevent.
+// keeper starts afterwards, and must not join them. Then the operator stops all members.
+func (u *wiper) startKeeperBesideEmpty(keeper *station) {
+	u.reached(keeperMeetsEmptyCluster)
+	if u.kind.archive {
+		u.setWeather(bucketWeather{})
+	}
+	if !u.bootstrapEmpty(except(u.stations, keeper)) {
+		return
+	}
+	u.startAll(keeper)
+	if u.await(autoRestoreTime, func() bool { return keeper.running() != nil }) {
+		u.violate("%s has joined a cluster that has begun empty beside %s", keeper.name, u.kind.name)
+	}
+	u.shutDown(u.stations...)
+	u.servesEmpty.Store(false)
+	u.emptyUntil = u.now()
+}
+
+// except returns a group without one of its machines.
+func except(group []*station, s *station) []*station {
+	return slices.DeleteFunc(slices.Clone(group), func(other *station) bool { return other == s })
 }
 
 // checkRestored checks a cluster that wiped members have begun without a person. It needs all visible writes.
