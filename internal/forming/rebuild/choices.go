@@ -3,6 +3,7 @@ package rebuild
 // This file describes the sources among which the operator must choose. It does no I/O.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func waysAround(s *Source, newest, all []*Source) keytext.Layout {
 // listChoices returns the flag and the description of each choice, on lines of their own.
 func listChoices(choices, all []*Source) keytext.Layout {
 	var text, superseded string
-	for _, s := range choices {
+	for _, s := range slices.SortedStableFunc(slices.Values(choices), forDisplay) {
 		d := s.describe(all)
 		if s.contents == nil && d.Contents != "" {
 			d.Contents += ", keys not counted"
@@ -77,6 +78,18 @@ func listChoices(choices, all []*Source) keytext.Layout {
 		}
 	}
 	return keytext.Layout(text + superseded)
+}
+
+// forDisplay puts snapshots after the other sources, by their revisions, which rise with each rebuild. That helps to
+// read a long list, and proves nothing.
+func forDisplay(a, b *Source) int {
+	place := func(s *Source) int64 {
+		if s.Kind != Snapshot {
+			return 0
+		}
+		return s.Revision
+	}
+	return cmp.Compare(place(a), place(b))
 }
 
 // breakAtCommas returns the lines of a text, which fit 100 columns below a choice.

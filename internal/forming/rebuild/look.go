@@ -106,7 +106,7 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 		return nil, err
 	}
 	archiveErr := r.listArchive(ctx)
-	files, err := r.peekAll(ctx)
+	files, err := r.peekAll(ctx, r.BackupDir)
 	found := r.sortOut(files, nil, r.timelines)
 	sources := slices.Concat(r.timelines, r.witnessesIn(found))
 	if info, err := os.Stat(o.Use); err == nil && info.Mode().IsRegular() {

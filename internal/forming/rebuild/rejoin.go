@@ -294,8 +294,7 @@ func (r *rejoining) addNewerSnapshots(ctx context.Context, cluster peer) {
 	if made == nil || cluster.lineage().IsCopy {
 		return
 	}
-	survey := &rebuilding{Machine: r.Machine, Options: Options{BackupDir: r.BackupDir}}
-	files, _ := survey.peekAll(ctx) // the member reports a directory that it cannot use
+	files, _ := r.peekAll(ctx, r.BackupDir) // the member reports a directory that it cannot use
 	files = slices.DeleteFunc(files, func(s *Source) bool {
 		return s.Problem != "" || !r.missed(s, cluster) || r.own.Problem == "" && r.own.covers(s)
 	})

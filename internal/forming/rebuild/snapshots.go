@@ -1,6 +1,7 @@
 package rebuild
 
-// This file finds this member's snapshots in --backup-dir, which members and clusters may share.
+// This file finds this member's snapshots in --backup-dir, which members and clusters may share. A folder of
+// such snapshots in --from counts in the same way.
 //
 // The contents of a file show its cluster and its position. Only the newest snapshot of each cluster matters, and it
 // is one of these:
@@ -30,6 +31,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/internal/disk/layout"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -49,21 +51,34 @@ type PassedOver struct {
 // snapshotName matches the end of the name of a scheduled snapshot, and captures its cluster id and its revision.
 var snapshotName = regexp.MustCompile(`([^-]*)-\d{8}T\d{6}Z-(\d+)\.db(\.unconfirmed)?$`)
 
-// addSnapshots adds the sources in --backup-dir, and carries out --use snapshot. It needs all other sources.
-func (r *rebuilding) addSnapshots(ctx context.Context) error {
-	files, err := r.peekAll(ctx)
-	found := r.sortOut(files, r.sources, r.timelines)
+// isSnapshotFolder reports whether a directory has scheduled snapshots, and no files of a member.
+func (m *Machine) isSnapshotFolder(d datadir.Dir) bool {
+	names, err := m.Dir.FS.List(d.Root)
+	return err == nil && slices.ContainsFunc(names, snapshotName.MatchString) && !layout.MayExist(d.Source().Member())
+}
+
+// addSnapshots adds the sources in --backup-dir and in further folders, and carries out --use snapshot. It needs all
+// other sources.
+func (r *rebuilding) addSnapshots(ctx context.Context, folders []string) (err error) {
+	known := r.sources
+	var files, added []*Source
+	folders = append(folders, absolute(r.BackupDir))
+	slices.Sort(folders)
+	for _, folder := range slices.Compact(folders) {
+		more, err := r.peekAll(ctx, folder)
+		if err != nil {
+			added = append(added, r.addUnreadable(folder, err))
+		}
+		files = append(files, more...)
+	}
+	found := r.sortOut(files, known, r.timelines)
 	current := found.own
 	switch {
 	case r.Use != string(Snapshot) || len(found.own) > 0:
 	case len(found.replaced) > 0:
 		found.own, found.replaced = found.replaced, nil
-	case len(found.neighbours) == 1 && !slices.ContainsFunc(r.sources, hasData):
+	case len(found.neighbours) == 1 && !slices.ContainsFunc(known, hasData):
 		found.own, found.neighbours = found.neighbours, nil
-	}
-	var added []*Source
-	if err != nil {
-		added = append(added, r.addUnreadable(r.BackupDir, err))
 	}
 	for _, file := range found.own {
 		s, err := r.addPath(ctx, datadir.Dir{Root: file.Path})
@@ -117,17 +132,17 @@ func (r *rebuilding) moveArchiveBehind(snapshots []*Source) {
 	}
 }
 
-// peekAll calls peek for each scheduled snapshot.
-func (r *rebuilding) peekAll(ctx context.Context) (files []*Source, err error) {
-	if r.BackupDir == "" {
+// peekAll calls peek for each scheduled snapshot in a folder, which may be "".
+func (m *Machine) peekAll(ctx context.Context, folder string) (files []*Source, err error) {
+	if folder == "" {
 		return nil, nil
 	}
-	r.stage("listing " + r.BackupDir)
-	names, err := r.Dir.FS.List(r.BackupDir)
+	m.stage("listing " + folder)
+	names, err := m.Dir.FS.List(folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	if err := cmp.Or(fstab.Check(r.BackupDir), err); err != nil {
+	if err := cmp.Or(fstab.Check(folder), err); err != nil {
 		return nil, err
 	}
 	for _, name := range names {
@@ -137,7 +152,7 @@ func (r *rebuilding) peekAll(ctx context.Context) (files []*Source, err error) {
 		if !snapshotName.MatchString(name) {
 			continue
 		}
-		s := &Source{Kind: Snapshot, Path: absolute(filepath.Join(r.BackupDir, name))}
+		s := &Source{Kind: Snapshot, Path: absolute(filepath.Join(folder, name))}
 		if err := s.peek(); err != nil {
 			s.fail(err)
 		}
@@ -340,7 +355,7 @@ func (r *rebuilding) withNeighbours(ctx context.Context, refusal error, sources 
 		rest = keytext.Sprintf("\n  and %d more, which -w json lists", len(paths)-maxChoices)
 	}
 	return keytext.Errorf("%w.\nNo snapshot in %s has the member %s at %s. If one of these is yours, choose it:%s%s",
-		refusal, r.BackupDir, r.Name, r.PeerURLs[0], listChoices(choices, r.sources), keytext.Layout(rest))
+		refusal, filepath.Dir(paths[0]), r.Name, r.PeerURLs[0], listChoices(choices, r.sources), keytext.Layout(rest))
 }
 
 func hasData(s *Source) bool { return !s.Empty }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -64,6 +65,38 @@ func TestSharedBackupDirectory(t *testing.T) {
 		if !strings.Contains(text, newer) || !strings.Contains(text, neighbour) || strings.Contains(text, older) {
 			t.Errorf("--use %q with another name: got %v", use, err)
 		}
+	}
+}
+
+func TestFromTakesFoldersOfSnapshots(t *testing.T) {
+	own, copied := t.TempDir(), t.TempDir()
+	d, s := stoppedMember(t)
+	saveAs(t, d, own, 2030, "m1")
+	saveAs(t, d, copied, 2031, "m1")
+	putEmbedded(t, d)
+	newest := saveAs(t, d, copied, 2010, "m1")
+	m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
+	m.Name, m.PeerURLs = "m1", s.self().PeerURLs
+	for _, backups := range []string{"", own, copied} {
+		o := Options{From: []datadir.Dir{{Root: copied}}, BackupDir: backups, DryRun: true}
+		if plan := must.Get(Rebuild(t.Context(), m, o))(t); plan.Chosen.Path != newest || len(plan.Sources) != 2 {
+			t.Errorf("with --backup-dir %q, it takes %v of %v", backups, plan.Chosen, plan.Sources)
+		}
+	}
+}
+
+func TestSnapshotsAreListedByRevision(t *testing.T) {
+	var all []*Source
+	for _, n := range []int64{3, 1, 2} {
+		all = append(all, backup(Snapshot, "1", func(s *Source) {
+			s.Origin = uint64(n)
+			s.Revision = n
+		}))
+	}
+	_, err := choose(all)
+	listed := regexp.MustCompile(`(?s)revision 1,.*revision 2,.*revision 3,`)
+	if guardOf(err) != guardUndecided || !listed.MatchString(err.Error()) {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -21,8 +21,11 @@ import (
 
 // listSources adds all sources but the member's own, and finds the one that the operator has chosen.
 func (r *rebuilding) listSources(ctx context.Context) (err error) {
+	var folders []string
 	for _, d := range r.From {
-		if _, err := r.addPath(ctx, d); err != nil {
+		if r.isSnapshotFolder(d) {
+			folders = append(folders, absolute(d.Root))
+		} else if _, err := r.addPath(ctx, d); err != nil {
 			return err
 		}
 	}
@@ -49,7 +52,7 @@ func (r *rebuilding) listSources(ctx context.Context) (err error) {
 		r.wholeTimeline = r.Target == archive.Target{Position: s.end} && len(r.timelines) > 1
 	}
 	if err == nil {
-		err = r.addSnapshots(ctx)
+		err = r.addSnapshots(ctx, folders)
 	}
 	return cmp.Or(context.Cause(ctx), err)
 }
@@ -80,7 +83,8 @@ func (r *rebuilding) addPath(ctx context.Context, d datadir.Dir) (*Source, error
 	}
 	r.sources = append(r.sources, s)
 	if s.Empty && s.id == 0 && s.Kind == Directory && d.Root != r.replaced {
-		return nil, fmt.Errorf("%s has no files of a member: correct the path, or mount its volume", d.Root)
+		return nil, fmt.Errorf("%s has no files of a member: correct the path, or mount its volume. "+
+			"To take a snapshot in it, name the file", d.Root)
 	}
 	return s, nil
 }
