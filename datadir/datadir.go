@@ -190,7 +190,7 @@ func (d Dir) CheckFree() error {
 type inUse string
 
 func (root inUse) Error() string {
-	return fmt.Sprintf("data directory %s is in use by another process or node; stop it, or choose another Config.Dir (--data-dir)", string(root))
+	return fmt.Sprintf("data directory %s is in use by another process or node; stop it, or choose another --data-dir", string(root))
 }
 
 func (inUse) Unwrap() error { return vfs.ErrLocked }

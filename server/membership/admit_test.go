@@ -184,7 +184,7 @@ func TestNamesAndRolesOfNewMembers(t *testing.T) {
 				_, err = changes.Admit(t.Context(), a)
 			}
 			if c.refused {
-				if !errors.Is(err, errNameTaken) || peers.set.Changes() != before {
+				if !errors.Is(err, member.ErrNameTaken) || peers.set.Changes() != before {
 					t.Fatalf("got %v after %d changes", err, peers.set.Changes()-before)
 				}
 				return

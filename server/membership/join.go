@@ -61,7 +61,7 @@ func (j *Join) Find(ctx context.Context) (*Cluster, error) {
 	}
 	if len(others) == 0 {
 		return nil, fmt.Errorf("member %s cannot join a running cluster (--initial-cluster-state existing): "+
-			"Config.InitialCluster (--initial-cluster) lists no other member; add a member of the cluster", j.Name)
+			"--initial-cluster lists no other member; add a member of the cluster", j.Name)
 	}
 	ctx, cancel := nettimeout.WithTimeout(ctx, j.Timeout)
 	defer cancel()
@@ -78,7 +78,7 @@ func (j *Join) Find(ctx context.Context) (*Cluster, error) {
 			reason = err
 		}
 		backoff.Sleep(ctx, j.Pause)
-		if ctx.Err() != nil || errors.Is(err, errLostData) || errors.Is(err, errVersion) || errors.Is(err, errNameTaken) {
+		if ctx.Err() != nil || errors.Is(err, errLostData) || errors.Is(err, errVersion) || errors.Is(err, member.ErrNameTaken) {
 			return nil, fmt.Errorf("member %s cannot join a running cluster (--initial-cluster-state existing): %w", j.Name, reason)
 		}
 	}
@@ -112,7 +112,7 @@ func (j *Join) try(ctx context.Context, others, self []string) (*Cluster, error)
 	}
 	for _, info := range found {
 		if info.ClusterId != found[0].ClusterId {
-			return nil, fmt.Errorf("the members in Config.InitialCluster (--initial-cluster) belong to different clusters, %v and %v; list members of one cluster",
+			return nil, fmt.Errorf("the members in --initial-cluster belong to different clusters, %v and %v; list members of one cluster",
 				member.ID(found[0].ClusterId), member.ID(info.ClusterId))
 		}
 	}
@@ -139,7 +139,7 @@ func (j *Join) choose(info *peerpb.InfoResponse, self []string) (*Cluster, error
 		}
 		switch {
 		case !slices.Equal(sorted(m.PeerURLs), self):
-			return nil, fmt.Errorf("cluster %v has the member with the peer URLs %s, but Config.AdvertisePeerURLs (--initial-advertise-peer-urls) is %s; both must be the same",
+			return nil, fmt.Errorf("cluster %v has the member with the peer URLs %s, but --initial-advertise-peer-urls is %s; both must be the same",
 				member.ID(info.ClusterId), strings.Join(m.PeerURLs, ","), strings.Join(self, ","))
 		case m.Name != "" && m.IsReplica:
 			return nil, fmt.Errorf("read replica %v of cluster %v at %s has taken part in this cluster before, and %w; "+
@@ -155,8 +155,8 @@ func (j *Join) choose(info *peerpb.InfoResponse, self []string) (*Cluster, error
 		return nil, fmt.Errorf("cluster %v has no member with the peer URLs %s; add it first (coordd member add)", member.ID(info.ClusterId), strings.Join(self, ","))
 	}
 	for _, m := range c.Members {
-		if !j.Rejoins && uniqueName(j.Name) && m.Name == j.Name {
-			return nil, nameTaken(j.Name, &m)
+		if !j.Rejoins && member.UniqueName(j.Name) && m.Name == j.Name {
+			return nil, member.NameTaken(j.Name, &m)
 		}
 	}
 	return c, nil

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"os"
+	"strings"
 	"sync"
 	"testing"
 
@@ -40,6 +41,26 @@ func TestNewMemberWaitsForItsName(t *testing.T) {
 		l.want("status", 0, "3 of 3 work")
 		l.findings("")
 		l.want("member add m2 --peer-urls http://m4:2380", 0, "has this name already", "m2=http://m4:2380")
+	})
+}
+
+// With etcd's flags, it is rejoin that adds the new machine.
+func TestRejoinNamesTheHolderOfItsName(t *testing.T) {
+	testlong.Skip(t)
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.stop("m3")
+		l.settle()
+		rejoin := func(name string) string {
+			return "rejoin --yes -- --name " + name + " --data-dir " + l.path("again") +
+				" --initial-advertise-peer-urls http://again:2380" +
+				" --initial-cluster m1=http://m1:2380,m2=http://m2:2380," + name + "=http://again:2380"
+		}
+		l.want(rejoin("m4"), 1, "unhealthy cluster", "first remove it with `member remove`")
+		_, step, _ := strings.Cut(l.want(rejoin("m3"), 1, "its name is taken", "http://m3:2380"), "run `")
+		step, _, _ = strings.Cut(step, "`")
+		l.want(step, 0, "removed")
+		l.want(rejoin("m3"), 0, "is ready to join")
 	})
 }
 

@@ -403,9 +403,9 @@ func (c Conflict) movedLine() string {
 func (c Conflict) removedLine() string { return "; to use this server again, run " + c.rejoin() }
 
 func (c Conflict) otherClusterLine() string {
-	return "; start all members of a cluster with the same Config.InitialCluster (--initial-cluster) and " +
-		"Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory; " +
-		"to join that cluster, as after a rebuild, run " + c.rejoin()
+	return "; start all members of a cluster with the same --initial-cluster and --initial-cluster-token, " +
+		"and each new member with an empty data directory; " +
+		"to join that cluster, as after a rebuild or in place of a lost member, run " + c.rejoin()
 }
 
 // The parts of lines.

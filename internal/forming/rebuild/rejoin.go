@@ -163,6 +163,9 @@ func (r *rejoining) run(ctx context.Context) error {
 	r.addNewerSnapshots(ctx, a.cluster)
 	enrollment, listed := r.enrollment(a.cluster)
 	needed := record.Added && !listed
+	if err := r.checkName(a.cluster); err != nil && needed {
+		return err
+	}
 	if r.before.Origin == record.Origin && r.before.Cluster == record.Cluster && r.before.Added == record.Added && !needed {
 		r.plan.Outcome = AlreadyDone
 		if r.resumed {
@@ -328,6 +331,25 @@ func (r *rejoining) wasReplica(cluster peer) bool {
 	}
 	former := cluster.peerInfo.GetPredecessor().GetMembers()
 	return slices.ContainsFunc(former, func(m *rpcpb.Member) bool { return here(m) && m.IsReplica })
+}
+
+const guardNameTaken Guard = "name-taken"
+
+// checkName refuses if a member at another address has the name of this one, unless both have shared it before. The
+// cluster cannot check that in an enrollment, which has no name.
+func (r *rejoining) checkName(cluster peer) error {
+	itself := func(m *rpcpb.Member) bool { return m.Name == r.Name && overlap(m.PeerURLs, r.PeerURLs) }
+	known := slices.Concat(cluster.peerInfo.Members, cluster.peerInfo.GetPredecessor().GetMembers())
+	if !member.UniqueName(r.Name) || slices.ContainsFunc(known, itself) {
+		return nil
+	}
+	for _, m := range cluster.members() {
+		if m.Name == r.Name {
+			return refuse(guardNameTaken, "this member cannot join the cluster of %v, because %v. Then repeat this command",
+				cluster, member.NameTaken(r.Name, m))
+		}
+	}
+	return nil
 }
 
 // enrollment describes how to add the member. listed reports whether an earlier command has done that.

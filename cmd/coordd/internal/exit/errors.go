@@ -296,7 +296,8 @@ var hints = []struct {
 	{errs.ErrMemberLearnerNotReady, withDoctor("wait until the learner runs and has the data of the leader: see `doctor`")},
 	{errs.ErrTooManyLearners, say("promote or remove a learner first: see `member list`")},
 	{errs.ErrMemberNotEnoughStarted, withDoctor("the change could cost the quorum: start the missing members first, and let new ones finish joining; see `doctor`")},
-	{errs.ErrUnhealthy, withDoctor("the change could cost the quorum: wait until all members have been connected for some seconds; see `doctor`")},
+	{errs.ErrUnhealthy, withDoctor("the change could cost the quorum: wait until all members have been connected for some seconds; " +
+		"to replace a lost member, first remove it with `member remove`; see `doctor`")},
 	{errs.ErrBadLeaderTransferee, say("name another voting member that runs; a read replica or a learner cannot lead: " +
 		"see `status`")},
 	{errs.ErrNotLeader, say("the leader has changed: try again")},
