@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -107,6 +108,12 @@ func TestStaleDirectoryBesideTheArchiveOfItsSuccessor(t *testing.T) {
 		`--use archive\n.*rebuilt from origin.*\s2 keys,`)
 	if !choices.MatchString(refusal) {
 		t.Errorf("the choices lack the succession or the keys:\n%s", refusal)
+	}
+	// The later cluster may still have members elsewhere, but its data are not given up.
+	refused(t, "is to continue the chosen data", rebuildOn(m, "--use", "archive")...)
+	plan := run(t, nil, rebuildOn(m, "--use", "archive", "--force")...)
+	if strings.Contains(plan, "gives up another cluster") {
+		t.Errorf("the plan gives up the chosen cluster:\n%s", plan)
 	}
 }
 

@@ -68,14 +68,15 @@ func (f *facts) decide() (*Source, error) {
 		return nil, refuse(guardServes, "%v.\nWith --dry-run, you can already choose the data: %v", serves, err)
 	}
 	err = f.withSurvivors(err)
-	if signs := f.signsOfOthers(); len(signs) > 0 && !f.force {
+	if signs := f.signsOfOthers(nil); len(signs) > 0 && !f.force {
 		// This refusal does not name --force, because the objections to the source are not known yet.
 		o := signs[0]
 		if ListsChoices(err) && f.successor != 0 {
 			// The choices describe both clusters.
 			o.sides = nil
 		}
-		err = refuse(o.guard, "%s: %s.%s\nIf %s, this remains: %v", o.reason, o.advice, indented(o.sides), o.unless, err)
+		err = refuse(o.guard, "%s: %s.%s\nGo on only if %s. The command asks you to confirm that after this step:\n%v",
+			o.reason, o.advice, indented(o.sides), o.unless, err)
 	}
 	return nil, cmp.Or(f.checkAlone(), err)
 }
@@ -102,7 +103,7 @@ func (f *facts) objections(chosen *Source) []objection {
 	if f.copies {
 		return slices.Concat(f.unclearAnswers(), f.objectToData(chosen))
 	}
-	all := slices.Concat(f.signsOfOthers(), f.objectToData(chosen))
+	all := slices.Concat(f.signsOfOthers(chosen), f.objectToData(chosen))
 	if f.earlier(chosen) {
 		return all
 	}

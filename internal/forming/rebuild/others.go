@@ -76,9 +76,9 @@ func (f *facts) mayElect(p peer) bool {
 	return majority(running, votersOf(p.members()))
 }
 
-// signsOfOthers returns the signs of another cluster that does not answer now.
-func (f *facts) signsOfOthers() (signs []objection) {
-	if o := f.signOfRival(); o.reason != "" {
+// signsOfOthers returns the signs of another cluster that does not answer now. chosen may be nil.
+func (f *facts) signsOfOthers(chosen *Source) (signs []objection) {
+	if o := f.signOfRival(chosen); o.reason != "" {
 		signs = append(signs, o)
 	}
 	if f.repeated {
@@ -108,10 +108,14 @@ func (f *facts) unclearAnswers() (signs []objection) {
 }
 
 // signOfRival returns the best sign of a cluster in the place of this member's. Its reason is empty if there is none.
-func (f *facts) signOfRival() objection {
+func (f *facts) signOfRival(chosen *Source) objection {
 	o := objection{guard: guardRebuilt, unless: "that cluster is lost or unwanted, and all its members are stopped"}
 	quarantined := func(p peer) bool { return p.belongsTo(f.own) && p.peerInfo.Aside }
 	switch {
+	case f.choseSuccessor(chosen):
+		o.reason = "the archive shows that the cluster of the chosen data has run with other files than this member's"
+		o.advice = "if a member of that cluster still has its files, start it, and " + adviseRejoin
+		o.unless = "all its members are stopped for good, and a new cluster is to continue the chosen data"
 	case f.successor != 0:
 		o.reason = fmt.Sprintf("the archive shows that this cluster was rebuilt or restored already, "+
 			"as origin %016x", f.successor)
@@ -132,6 +136,11 @@ func (f *facts) signOfRival() objection {
 		o.advice = "`coordd doctor` at that member compares both clusters"
 	}
 	return o
+}
+
+// choseSuccessor reports whether chosen, which may be nil, belongs to the cluster that has replaced this member's.
+func (f *facts) choseSuccessor(chosen *Source) bool {
+	return chosen != nil && f.successor != 0 && f.successor == chosen.Origin
 }
 
 // standsAside begins the reason for a member that is quarantined.

@@ -108,7 +108,7 @@ func (f *facts) replacesProtectedCluster(chosen *Source) bool {
 	if f.own == nil || f.own.access == nil || !f.own.access.Enabled {
 		return false
 	}
-	older := chosen.succeeds(f.own) || f.successor != 0 && f.successor == chosen.Origin
+	older := chosen.succeeds(f.own) || f.choseSuccessor(chosen)
 	return !older && !related(f.own, chosen)
 }
 
