@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 
@@ -30,6 +31,8 @@ type revertReport struct {
 	since int64      // the value of --unchanged-since, or 0
 	limit int
 	shown map[revert.Action]int
+	// said has the lines about left keys that were printed.
+	said []string
 
 	// claims counts the keys that may be claims, but are no part of a lock or an election.
 	claims struct{ left, changed int64 }
@@ -193,8 +196,14 @@ func (r *revertReport) more(w *output.Lines) {
 	r.More = false
 }
 
-// left adds the numbers of keys that are not written.
+// left adds the numbers of keys that are not written, unless the preview has shown the same.
 func (r *revertReport) left(w *output.Lines, plan *revert.Plan) {
+	say := func(format string, args ...any) {
+		if line := fmt.Sprintf(format, args...); !slices.Contains(r.said, line) {
+			r.said = append(r.said, line)
+			w.Line("%s", line)
+		}
+	}
 	for _, a := range []revert.Action{
 		revert.Conflict, revert.LeaseEnded, revert.TooLarge, revert.Lock, revert.Leased, revert.Kept,
 	} {
@@ -203,17 +212,17 @@ func (r *revertReport) left(w *output.Lines, plan *revert.Plan) {
 			n -= r.claims.left
 		}
 		if n > 0 {
-			w.Line("Left out: %s (%s).", keyCount(n), r.reason(a))
+			say("Left out: %s (%s).", keyCount(n), r.reason(a))
 		}
 	}
 	if r.claims.left > 0 {
-		w.Line("Left out: %s (%s).", keyCount(r.claims.left), mayBeClaim)
+		say("Left out: %s (%s).", keyCount(r.claims.left), mayBeClaim)
 	}
 	if plan.Counts[revert.Leased] > 0 {
-		w.Line("Keys with a lease belong to running programs. If none is a lock, --include-leased changes them, too.")
+		say("Keys with a lease belong to running programs. If none is a lock, --include-leased changes them, too.")
 	}
 	if plan.Counts[revert.LeaseEnded] > 0 && r.leasesHidden() {
-		w.Line("A lease also looks ended if isolation hides it from this user. " +
+		say("A lease also looks ended if isolation hides it from this user. " +
 			"Root can revert the keys of such a lease, but not keys that had a TTL.")
 	}
 }

@@ -173,7 +173,8 @@ func (v *rebuildView) warnings(w *output.Lines, p *rebuild.Plan) {
 		w.Line("BEFORE you start them. Otherwise they could bootstrap an empty cluster.")
 	}
 	printRights(w, p, before)
-	if len(p.Unseen) > 0 && !slices.Equal(p.Unseen, before.Unseen) {
+	// The replay of an archive only adds the names of those that the plan has warned of.
+	if len(p.Unseen) > 0 && len(before.Unseen) == 0 {
 		w.Filled("", "  ", sentence("The data of these members were not seen, and may be newer:", p.Unseen)...)
 	}
 }

@@ -112,6 +112,20 @@ func TestPlanFromSnapshotPointsToOtherMachines(t *testing.T) {
 	}
 }
 
+func TestUnseenMembersArePrintedOnce(t *testing.T) {
+	view := rebuildView{flags: new(rebuildFlags)}
+	w := new(output.Lines)
+	p := afterLostQuorum()
+	p.Unseen = []string{"all other members"}
+	view.of(p, nil).Simple(w)
+	p.Unseen = p.Others
+	p.Outcome = rebuild.Done
+	view.of(p, nil).Simple(w)
+	if text := w.String(); strings.Count(text, "were not seen") != 1 {
+		t.Errorf("got:\n%s", text)
+	}
+}
+
 func TestPlanSaysWhyItHasNoOrder(t *testing.T) {
 	for _, unlikeStart := range []bool{false, true} {
 		flags := &rebuildFlags{unlikeStart: unlikeStart}
