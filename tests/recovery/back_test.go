@@ -157,7 +157,7 @@ func TestRevisionsOfRestores(t *testing.T) {
 	next(created(t, "snapshot", "restore", long), false)
 	next(created(t, "snapshot", "restore", long), false)
 	refused(t, []string{"cannot fall"}, "snapshot", "restore", long, "--revision-digits=14", "--data-dir", t.TempDir())
-	for _, c := range [][2]string{{held, "--revision-digits 14"}, {held, "--revision-digits 16"}, {first, "--revision-digits 16"}} {
+	for _, c := range [][2]string{{held, "--revision-digits 14"}, {held, "--revision-digits 16"}} {
 		if r := cluster.Run(t, limit, "snapshot", "restore", c[0], "--data-dir", t.TempDir()); !strings.Contains(r.Stderr, c[1]) {
 			t.Errorf("no note about %s in %+v", c[1], r)
 		}

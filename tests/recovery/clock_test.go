@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,6 +63,10 @@ func TestFilesOfEtcdGetShortRevisions(t *testing.T) {
 	stream := must.Get(e.client.Snapshot(t.Context()))(t)
 	must.OK(t, os.WriteFile(snapshot, must.Get(io.ReadAll(stream))(t), 0o600), stream.Close())
 
+	// Earlier releases gave these files 16 digits.
+	if r := cluster.Run(t, limit, "snapshot", "restore", snapshot, "--data-dir", t.TempDir()); !strings.Contains(r.Stderr, "--revision-digits 16") {
+		t.Errorf("no note about 16 digits in %+v", r)
+	}
 	for _, command := range [][]string{
 		{"snapshot", "restore", snapshot},
 		{"rebuild", "--use", snapshot, "--force", "--yes", "--on", "new", "--"},

@@ -47,11 +47,11 @@ var clockNotes = map[apply.Clock]string{
 		"with release 0.9.0 or earlier, create the members with --revision-digits 16 instead, or the revisions will fall.\n",
 }
 
-// note tells the user of --revision-digits if nobody has chosen the digits, and they make a difference for the new
-// member in d.
-func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
-	if c.Clock == "" {
-		_, _ = fmt.Fprint(cmd.ErrOrStderr(), clockNotes[clockOf(d)]) // the command has succeeded
+// note tells the user of --revision-digits if nobody has chosen the digits, and the default may be wrong for the new
+// member in d. Of the data that get 14 digits, only the files of etcd got 16 in an earlier release.
+func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir, made datadir.New) {
+	if clock := clockOf(d); c.Clock == "" && (clock == apply.LongClock || made.Clock == apply.EtcdClock) {
+		_, _ = fmt.Fprint(cmd.ErrOrStderr(), clockNotes[clock]) // the command has succeeded
 	}
 	warnOfRevocations(cmd, d)
 	warnOfClockInData(cmd, d)

@@ -96,7 +96,7 @@ func NewImport(s *Settings) *cobra.Command {
 			return err
 		}
 		noteSessions(cmd, report.Sessions)
-		clock.note(cmd, dir)
+		clock.note(cmd, dir, founder)
 		return s.Printer(cmd).Show(importedView(&report, founder, dir.Root))
 	}
 	return c

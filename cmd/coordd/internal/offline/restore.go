@@ -125,7 +125,7 @@ func (o *restoreFlags) restoring(cmd *cobra.Command, c *embed.Config) (r snapsho
 
 // finish gives the restored files to the member's user, and prints what the operator must know before the start.
 func (o *restoreFlags) finish(cmd *cobra.Command, d datadir.Dir, made datadir.New) {
-	o.clock.note(cmd, d)
+	o.clock.note(cmd, d, made)
 	if o.keep || o.keepLeases {
 		warnOfSessions(cmd, d)
 	}
