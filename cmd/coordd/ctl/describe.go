@@ -173,8 +173,8 @@ func undescribed(answers []doctor.Answer) error {
 		cause := func(a doctor.Answer) string { return strings.ReplaceAll(a.Err.Error(), a.Endpoint, "") }
 		for _, a := range answers[1:] {
 			if cause(a) != cause(answers[0]) {
-				step := keytext.Sprintf("%s fails too: %s", a.Endpoint, keytext.OneLine(a.Err.Error()))
-				err = exit.AdviseFurther(err, step)
+				text := keytext.OneLine(withoutRepeatedAdvice(a.Err, answers[0].Err))
+				err = exit.AdviseFurther(err, keytext.Sprintf("%s fails too: %s", a.Endpoint, text))
 			}
 		}
 		return err
@@ -182,6 +182,17 @@ func undescribed(answers []doctor.Answer) error {
 	return exit.AdviseFurther(err, fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
 		"Unless somebody has rebuilt or restored the cluster at other addresses, start the members. "+
 		"If their disks are lost, see coordd rebuild --help", len(answers)))
+}
+
+// withoutRepeatedAdvice returns the text of an error, or only its first sentence if the rest is that of an earlier one.
+func withoutRepeatedAdvice(err, earlier error) string {
+	text, _ := exit.Explain(err)
+	earlierText, _ := exit.Explain(earlier)
+	cause, advice, found := strings.Cut(text, ". ")
+	if _, said, _ := strings.Cut(earlierText, ". "); found && advice == said {
+		return cause
+	}
+	return err.Error()
 }
 
 const (

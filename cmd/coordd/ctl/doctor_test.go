@@ -117,6 +117,12 @@ func TestDoctorOverrule(t *testing.T) {
 		l.findings("--data-dir "+l.path("m2"), "held-back")
 		l.start("m2")
 		l.settle()
+		for _, endpoints := range []string{"m2:2379", "m1:2379,m2:2379,m3:2379"} {
+			text := l.want("doctor --endpoints "+endpoints, 1, "m2 stands aside", "The same applies to m3.")
+			if strings.Count(text, "BROKEN: stands-aside") != 1 {
+				l.t.Errorf("the finding is repeated:\n%s", text)
+			}
+		}
 		quarantined := l.findings("--endpoints m2:2379", "stands-aside", "stands-aside")[0]
 		if !strings.Contains(quarantined.Next[0].Text, "it has the later writes, so keep it") ||
 			!strings.Contains(quarantined.Next[0].Command, "coordd rejoin --data-dir "+l.path("m2")) ||

@@ -11,12 +11,11 @@ import (
 	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
-// startSteps comes before disasterSteps if an endpoint is down.
+// startSteps is the advice of doctor if no member describes the cluster, and an endpoint is down.
 const startSteps = `first start the members that are down, with their data, which loses nothing
-  if a member does not start, examine its files: coordd doctor --data-dir DIR
-  `
+  if a member does not start, examine its files: coordd doctor --data-dir DIR`
 
-// disasterSteps is the advice of doctor if no member describes the cluster.
+// disasterSteps follows it if all endpoints are down. A member that waits names its own steps.
 const disasterSteps = `only if most members have lost their data, or have damaged files, rebuild the cluster (docs/recovery.md#rebuild-the-cluster):
     1. coordd rebuild --dry-run   on each machine: compares its data with the archive and the backups
     2. coordd rebuild             on ONE machine, with all members stopped; then start that member
@@ -25,7 +24,7 @@ const disasterSteps = `only if most members have lost their data, or have damage
   a local cluster uses coordd cluster restore instead
   members in containers do that at their start, by an order (docs/recovery.md#rebuild-at-the-start, docs/helm.md)`
 
-// orderSteps replaces that advice if a member waits with an order.
+// orderSteps replaces both if a member waits with an order.
 const orderSteps = `a rebuild has been ordered, and no cluster serves yet: do what the reason of each member says
   each member must run with the same order, and then continues automatically
   see docs/recovery.md#if-a-member-keeps-waiting`
@@ -44,9 +43,12 @@ func withDisasterSteps(err error, answers []doctor.Answer) error {
 		}
 	}
 	if slices.ContainsFunc(answers, func(a doctor.Answer) bool { return !answered(a) }) {
-		return exit.AdviseFurther(err, startSteps+disasterSteps)
+		err = exit.AdviseFurther(err, startSteps)
 	}
-	return exit.AdviseFurther(err, disasterSteps)
+	if !slices.ContainsFunc(answers, answered) {
+		err = exit.AdviseFurther(err, disasterSteps)
+	}
+	return err
 }
 
 // answered reports whether a process has answered at the endpoint, if only with an error.

@@ -71,6 +71,10 @@ func writeDigest(w *output.Lines, d doctor.Digest) {
 		for _, seen := range f.AllSeen {
 			w.Wrapped("  Seen:   ", seen)
 		}
+		if len(f.Likewise) > 0 {
+			w.Wrapped("  Seen:   ", "The same applies to "+english.WordSeries(f.Likewise, "and")+
+				". Add --details to see the steps for each member.")
+		}
 		w.Wrapped("  Means:  ", f.Means)
 		writeManual(w, f.Finding)
 		steps := f.FirstSteps()

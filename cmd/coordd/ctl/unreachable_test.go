@@ -2,6 +2,8 @@ package ctl
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -13,8 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testlong"
@@ -156,6 +160,22 @@ func TestDoctorWithoutAnswers(t *testing.T) {
 	for _, want := range []string{"--endpoints", "none of the 2 endpoints answers", "coordd rebuild --dry-run", "coordd rejoin"} {
 		if code != exit.Failed || !strings.Contains(output, want) {
 			t.Errorf("want %q, got exit %d:\n%s", want, code, output)
+		}
+	}
+}
+
+// A member that waits names its own steps. Doctor neither repeats them, nor adds those of a rebuild.
+func TestDoctorWhileMembersWait(t *testing.T) {
+	waits := func(name, reason string) doctor.Answer {
+		err := errors.New(errs.NotReady + name + reason)
+		return doctor.Answer{Endpoint: name + ":1", Err: &client.CallError{Endpoint: name + ":1", Err: err}}
+	}
+	const besideBackups, nameTaken = " has backups. Run coordd rebuild", " has a taken name. Run coordd member remove"
+	answers := []doctor.Answer{waits("a", besideBackups), waits("b", besideBackups), waits("c", nameTaken)}
+	text := fmt.Sprintln(exit.Explain(withDisasterSteps(undescribed(answers), answers)))
+	for _, part := range []string{"a has backups", "b has backups", "rebuild", "member remove"} {
+		if strings.Count(text, part) != 1 {
+			t.Errorf("want %q once:\n%s", part, text)
 		}
 	}
 }

@@ -23,6 +23,8 @@ type Merged struct {
 	Finding
 	// AllSeen has what was seen for each, without repetitions.
 	AllSeen []string
+	// Likewise names further members with the same finding, whose steps have their own names and paths.
+	Likewise []string
 	// Foremost is that of the check.
 	Foremost bool
 }
@@ -39,10 +41,12 @@ func Condense(findings []Finding) (d Digest) {
 			}
 			continue
 		}
-		i := slices.IndexFunc(d.Shown, func(m Merged) bool { return f.mergesWith(m.Finding) })
-		if i < 0 {
-			d.Shown = append(d.Shown, Merged{f, []string{f.Seen}, declared(f.Check).Foremost})
-		} else if !slices.Contains(d.Shown[i].AllSeen, f.Seen) {
+		switch i := slices.IndexFunc(d.Shown, func(m Merged) bool { return f.mergesWith(m.Finding) }); {
+		case i < 0:
+			d.Shown = append(d.Shown, Merged{Finding: f, AllSeen: []string{f.Seen}, Foremost: declared(f.Check).Foremost})
+		case f.sameFate(d.Shown[i].Finding):
+			d.Shown[i].Likewise = append(d.Shown[i].Likewise, f.member)
+		case !slices.Contains(d.Shown[i].AllSeen, f.Seen):
 			d.Shown[i].AllSeen = append(d.Shown[i].AllSeen, f.Seen)
 		}
 	}
@@ -60,7 +64,10 @@ func (f Finding) sameKind(other Finding) bool {
 	return f.Check == other.Check && f.Severity == other.Severity
 }
 
-// mergesWith reports whether two findings mean the same, and have the same next step.
+func (f Finding) sameFate(other Finding) bool { return f.fate != "" && f.fate == other.fate }
+
+// mergesWith reports whether two findings mean the same, and have the same next step, if only for different members.
 func (f Finding) mergesWith(other Finding) bool {
-	return f.sameKind(other) && f.Means == other.Means && slices.Equal(first(f.Next), first(other.Next))
+	sameStep := f.sameFate(other) || slices.Equal(first(f.Next), first(other.Next))
+	return f.sameKind(other) && f.Means == other.Means && sameStep
 }

@@ -40,6 +40,9 @@ type Finding struct {
 	Details []string `json:"details,omitempty"`
 	// Order is the value of --rebuild to which the first step or its fallback refers, if it does.
 	Order string `json:"order,omitempty"`
+
+	// fate, unless it is empty, is equal in findings whose steps differ only in their member, see [Condense].
+	fate, member string
 }
 
 // FirstSteps returns the step that comes next, and its fallback if it has one.
@@ -169,7 +172,8 @@ func (e *exam) withoutQuarantined(sides [][]Answer) (rest [][]Answer) {
 		// Members of different clusters may have the same name.
 		where := fmt.Sprintf("Its cluster %s answers at %s.", quarantined.identity(), strings.Join(quarantined.endpoints, ", "))
 		for _, f := range quarantined.findings {
-			e.add(f.Check, f.Severity, paragraph(f.Seen, where), f.Means, f.Next...)
+			f.Seen = keytext.Printable(paragraph(f.Seen, where))
+			e.findings = append(e.findings, f)
 		}
 	}
 	return rest

@@ -96,6 +96,9 @@ func (e *exam) quarantined(m *member) {
 		means += " It keeps its files, which may have the only copy of some writes."
 	}
 	e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(c.reason)), means, next...)
+	f := &e.findings[len(e.findings)-1]
+	f.fate = fmt.Sprintf("%s %s %t", c.kind, e.identity(), m.Member.GetIsReplica())
+	f.member = keytext.Printable(m.name)
 }
 
 // quarantinedNearby reports the quarantined process that a witness has met, and that doctor has not asked.
