@@ -19,8 +19,8 @@ func CheckStorageVersion(version string) error {
 		"the data have the storage version %q, and this release of coordd reads those of etcd 3.5 to 3.7", version)
 }
 
-// WrittenByEtcd reports whether a file that is open for reading has no valid checksum of coordd. The files of release 0.1
-// have none either, and nothing else tells them from those of etcd.
+// WrittenByEtcd reports whether a file that is open for reading has no valid checksum of coordd. The files of
+// release 0.1 have none either, and nothing else tells them from those of etcd.
 func (b *Backend) WrittenByEtcd() bool {
 	_, summed := sumIn(func(key string) []byte {
 		value, _ := b.Get(BucketMeta, []byte(key))

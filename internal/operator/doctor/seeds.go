@@ -80,8 +80,8 @@ func (e *exam) blocksRestore(m *member) bool {
 // spares reports whether the cluster keeps its quorum without n voters.
 func (c *cluster) spares(n int) bool { return len(c.voters())-n >= c.quorum() }
 
-// seeds returns the members in the --join of m, and its addresses that belong to none. A name may stand for any address,
-// so both results are empty unless the list is spelled like the stored addresses.
+// seeds returns the members in the --join of m, and its addresses that belong to none. A name may stand for any
+// address, so both results are empty unless the list is spelled like the stored addresses.
 func (c *cluster) seeds(m *member) (listed []*member, strange []string) {
 	isName := func(u string) bool {
 		_, err := netip.ParseAddrPort(hostPort(u))
@@ -132,8 +132,9 @@ func (e *exam) fittingFlags(list []*member) string {
 // setForNextStart returns the step that corrects settings which a member needs only when it starts without data.
 func (e *exam) setForNextStart(list []*member, settings string) Step {
 	return Step{
-		Text: fmt.Sprintf("Unless a change of members follows, change the settings of %s: %s. The restart can wait, but "+
-			"this finding stays until then. Before each restart, see which members may be restarted:", names(list), settings),
+		Text: fmt.Sprintf("Unless a change of members follows, change the settings of %s: %s. The restart can wait, "+
+			"but this finding stays until then. Before each restart, see which members may be restarted:",
+			names(list), settings),
 		Command: e.command("status"),
 	}
 }

@@ -128,7 +128,8 @@ func Do(ctx context.Context, dir string, q Request) (r Reply, err error) {
 }
 
 // Restore creates a new directory for each member of the running cluster from the data file at path. Then it restarts
-// the members with these directories, and waits until they serve. The text of the reply says where their former data are.
+// the members with these directories, and waits until they serve. The text of the reply says where their former data
+// are.
 func (c Cluster) Restore(ctx context.Context, path string) (Reply, error) {
 	staged := "restore-" + rand.Text()[:8] + ".part"
 	remove := func() error {
