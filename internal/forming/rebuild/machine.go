@@ -163,6 +163,7 @@ const (
 	guardSeveral    Guard = "several-clusters"
 	guardUnrelated  Guard = "unrelated"
 	guardLostWrites Guard = "lost-writes"
+	guardNameTaken  Guard = "name-taken"
 )
 
 // Refusal is the error of a guard. The member's files are unchanged.

@@ -333,8 +333,6 @@ func (r *rejoining) wasReplica(cluster peer) bool {
 	return slices.ContainsFunc(former, func(m *rpcpb.Member) bool { return here(m) && m.IsReplica })
 }
 
-const guardNameTaken Guard = "name-taken"
-
 // checkName refuses if a member at another address has the name of this one, unless both have shared it before. The
 // cluster cannot check that in an enrollment, which has no name.
 func (r *rejoining) checkName(cluster peer) error {
