@@ -39,11 +39,11 @@
 // A member with data takes the other members from those data. It needs --join and --expect only without data, so a
 // change of members usually needs no edit. seeds.go reports the three cases in which old values can do harm:
 //
-//   - A second cluster. Members bootstrap if exactly --expect of them have no data, their lists lead to nobody else, and
-//     no other member reaches them. With --initial-cluster, a majority of the list suffices. That is harm if the other
-//     voters would still be a quorum, or if one lost disk is enough. A secret does not help, because the wiped members
-//     have it. An archive on another disk does, because no cluster begins empty beside a backup. A larger loss has cost
-//     the quorum anyway, and an empty cluster then leaves the survivors' data intact.
+//   - A second cluster. Members bootstrap if exactly --expect of them have no data, their lists lead to nobody else,
+//     and no other member reaches them. With --initial-cluster, a majority of the list suffices. That is harm if the
+//     other voters would still be a quorum, or if one lost disk is enough. A secret does not help, because the wiped
+//     members have it. An archive on another disk does, because no cluster begins empty beside a backup. A larger loss
+//     has cost the quorum anyway, and an empty cluster then leaves the survivors' data intact.
 //   - A lost member. One seed that answers is enough to join, so a member is lost only if its list has no other member.
 //     With a secret or certificates, a stranger at a former address counts as silent. Without them, a member joins the
 //     stranger if its own seeds are down, and waits if it sees both clusters. That is harm if the cluster could serve
