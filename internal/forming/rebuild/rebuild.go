@@ -18,7 +18,7 @@ import (
 
 // Options are the sources of a rebuild, and the choices of the operator. All are optional.
 type Options struct {
-	// From has further directories. A Root may also name a snapshot or a data file.
+	// From has further directories. A Root may also name a snapshot, a data file, or a folder like BackupDir.
 	From      []datadir.Dir
 	Archive   *archive.Archive
 	BackupDir string

@@ -83,7 +83,8 @@ func NewRebuild(s *Settings) *cobra.Command {
 	}
 	f := c.Flags()
 	o.register(f)
-	o.from.register(f, "further stopped members, or copies of them, also as tar or zip files; snapshots and data files")
+	o.from.register(f, "further stopped members, or copies of them, also as tar or zip files; snapshots and data files; "+
+		"folders of scheduled snapshots")
 	o.archive.Register(f)
 	o.at.Register(f, "at", "take the archive's state at this time")
 	cliargs.RefuseSplitTimes(c, &o.at)
