@@ -21,7 +21,7 @@ func sessionMutations() []Mutation {
 			"if len(entries) == 0 || !isForcedRaise(",
 			"if len(entries) >= 0 || !isForcedRaise("},
 		{"drill-sessions-keep-their-ids", dir + "end.go",
-			"	for _, s := range sessions {\n		if err := e.grant(s, r); err != nil {\n			return err\n		}\n",
+			"	if err := e.grant(sessions); err != nil {\n		return err\n",
 			"	for i, s := range sessions {\n		e.standIns[s.ID], sessions[i].kept = s.ID, s.moved\n"},
 		{"drill-sessions-keep-the-create-revisions", dir + "end.go",
 			"t.DeleteRange(kv.Key, nil)",
