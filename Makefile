@@ -236,7 +236,7 @@ newest:
 	bin/newest/store bin/newest/data
 	$(GO) test $(newest_mod) -mod=mod -vet=off -short ./mvcc/backend/... ./api/codec
 	$(GO) test $(newest_mod) -mod=mod -vet=off -run '$(newest_tests)' \
-		./embed ./client ./raftnode ./server/rpc ./internal/base/hangup
+		./embed ./client ./raftnode ./server/rpc ./protocol/hangup
 
 test-install:
 	cd tests && $(GO) test -vet=off -count 1 -timeout 30m -run '$(ONLY)' ./install
@@ -257,7 +257,7 @@ vet-macos:
 	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) -C tests vet $(quick) ./portable
 
 # .github/workflows/check.yml has the same packages for real Windows. Wine shows the root directory as drive Z.
-windows_packages := ./embed/coorddtest ./internal/base/syserr ./internal/disk/osfile ./pkg/vfs
+windows_packages := ./embed/coorddtest ./pkg/syserr ./pkg/vfs
 test-windows:
 	tests/portable/wine bash -ec '\
 		$(GO) build -o bin/coordd.exe ./cmd/coordd; \
@@ -335,7 +335,7 @@ bench-recipes:
 
 gen:
 	cd tools && $(GO) run ./pbgen
-	$(GO) test ./internal/operator/doctor -run TestPageOfChecks -args -write
+	$(GO) test ./doctor -run TestPageOfChecks -args -write
 	$(GO) test -vet=off ./cmd/coordd -run TestPageOfMetrics -args -write
 
 # go test and the script tests/arm/coordd start the emulator, so the kernel needs no handler for foreign programs.

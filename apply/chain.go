@@ -4,7 +4,6 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
-	"github.com/coordd/coordd/internal/tables/entrykind"
 )
 
 // assemble returns the chain for the active alarms, first link first:
@@ -30,7 +29,7 @@ type corruptApplier struct{ next Applier }
 
 // Apply implements [Applier].
 func (a corruptApplier) Apply(c *Call) Result {
-	if entrykind.Has(c.Request, entrykind.RefusedIfCorrupt) {
+	if HasTrait(c.Request, RefusedIfCorrupt) {
 		return failed(errs.ErrCorrupt)
 	}
 	return a.next.Apply(c)
@@ -43,7 +42,7 @@ type noSpaceApplier struct{ next Applier }
 // Apply implements [Applier].
 func (a noSpaceApplier) Apply(c *Call) Result {
 	r := c.Request
-	if entrykind.Has(r, entrykind.RefusedIfNoSpace) || r.GetTxn() != nil && check.TxnCost(r.GetTxn()) > 0 {
+	if HasTrait(r, RefusedIfNoSpace) || r.GetTxn() != nil && check.TxnCost(r.GetTxn()) > 0 {
 		return failed(errs.ErrNoSpace)
 	}
 	return a.next.Apply(c)

@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/protocol"
 )
 
 // Clock is a way to compute the first revision of a successor from the time. The data do not show which
@@ -71,9 +70,9 @@ func (c Clock) At(now time.Time) int64 {
 func FirstRevision(level member.Level, revision int64, now time.Time) int64 {
 	short, long := ShortClock.At(now), LongClock.At(now)
 	switch {
-	case level >= formatlevel.ShortClock && short > revision:
+	case level >= member.ShortClockLevel && short > revision:
 		return short
-	case level >= formatlevel.ShortClock && long > revision:
+	case level >= member.ShortClockLevel && long > revision:
 		return long
 	}
 	// minRaise applies. The result must still grow with the time, here as fast as ShortClock. That holds
@@ -83,7 +82,7 @@ func FirstRevision(level member.Level, revision int64, now time.Time) int64 {
 
 // raised returns the first revision of a successor, for which the given one was proposed.
 func (x *executor) raised(proposed int64) int64 {
-	if x.m.Members.Level() >= formatlevel.ShortClock && proposed > x.rev {
+	if x.m.Members.Level() >= member.ShortClockLevel && proposed > x.rev {
 		return proposed
 	}
 	return max(proposed, x.rev+minRaise)
@@ -101,7 +100,7 @@ func (m *Machine) SetClock(c Clock) error {
 	case LongClock:
 		m.LowerLevel(member.FirstLevel)
 	case ShortClock:
-		m.LowerLevel(formatlevel.ShortClock)
+		m.LowerLevel(member.ShortClockLevel)
 	}
 	return nil
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/shortcut"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/index"
 	"github.com/coordd/coordd/mvcc/query"
 )
 
@@ -44,7 +44,7 @@ func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 	}
 	o := compareOptions(c)
 	if len(c.GetRangeEnd()) > 0 && c.GetTarget() == rpcpb.Compare_VALUE {
-		o.Needs = &shortcut.Needs{Except: func(value []byte) bool { return satisfies(c, &kvpb.KeyValue{Value: value}) }}
+		o.Needs = &index.Needs{Except: func(value []byte) bool { return satisfies(c, &kvpb.KeyValue{Value: value}) }}
 	}
 	res, err := src.Range(c.GetKey(), c.GetRangeEnd(), o, func(row []byte) error {
 		kv = kvpb.KeyValue{}

@@ -18,7 +18,7 @@
 //     the member. It returns what the member has to do.
 //
 // tables.go lists the replicated tables, and states how each is opened, flushed, compared, verified, restored and
-// downgraded. Package internal/tables/entrykind lists the kinds of entries with their traits.
+// downgraded. Package apply lists the kinds of entries with their traits.
 //
 // # Determinism
 //
@@ -52,7 +52,7 @@
 //
 //  1. Evaluate all compares, and choose the branch at each level.
 //  2. Check everything that may fail in the chosen branches: revisions of reads, leases and keys of
-//     puts, and the quotas of their prefixes (package internal/tables/quota).
+//     puts, and the quotas of their prefixes (package apply/quota).
 //  3. Run the operations in order. Each sees the effects of those before it.
 //
 // The first two steps use the state before the transaction. The third step cannot fail, so a
@@ -65,7 +65,7 @@
 //
 // # Writes that are sent again
 //
-// The header of a write may identify it. The machine then stores its outcome (package internal/tables/outcome). Another
+// The header of a write may identify it. The machine then stores its outcome (package apply/outcome). Another
 // entry with the same identity changes nothing, and has the first result. An outcome has only what all members compute:
 // the revision, the chosen branches and the numbers of deleted keys. The member where the caller waits reads the pairs
 // of the response again from the history.

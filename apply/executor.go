@@ -6,7 +6,6 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/entrykind"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -100,7 +99,7 @@ func (x *executor) applyCluster(r *requestpb.InternalRaftRequest) Result {
 		return Result{} // changes nothing; its presence shows which version the log needs
 	case r.GetQuotaSet() != nil, r.GetQuotaDelete() != nil, r.GetQuotaCount() != nil:
 		return x.changeQuotas(r)
-	case entrykind.Has(r, entrykind.Auth):
+	case HasTrait(r, ChangesAuth):
 		return x.changeUsers(r)
 	default:
 		return failed(errMalformed)

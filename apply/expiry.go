@@ -8,9 +8,8 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/entrykind"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 )
 
 // maxExpiredKeys is the number of deleted keys at which an expiry skips its other leases. The
@@ -23,7 +22,7 @@ var errExpiryInvalid = errors.New("apply: an expiry of leases needs format level
 
 // leaseExpiry ends leases as one revoke for each would. It skips leases that do not exist.
 func (x *executor) leaseExpiry(c *Call, r *requestpb.LeaseExpiryRequest) Result {
-	if x.m.Members.Level() < formatlevel.BatchedExpiry || c.Request.GetHeader().GetLeaseTerm() == 0 {
+	if x.m.Members.Level() < member.BatchedExpiryLevel || c.Request.GetHeader().GetLeaseTerm() == 0 {
 		return failed(errExpiryInvalid)
 	}
 	if err := fence(c); err != nil {
@@ -82,7 +81,7 @@ func Grants(e *raftpb.Entry) (id lease.ID, ok bool) {
 // TimedRequest returns the request of e if it is an expiry, a revoke or a checkpoint that a leader has
 // proposed by its clock. Otherwise it returns nil.
 func TimedRequest(e *raftpb.Entry) *requestpb.InternalRaftRequest {
-	if !entrykind.EntryHas(e, entrykind.Timed) {
+	if !EntryHasTrait(e, Timed) {
 		return nil
 	}
 	r := new(requestpb.InternalRaftRequest)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/memberpb"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -37,7 +36,7 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 	}
 	level := m.Members.Level()
 	m.Members.Replace(members, successor)
-	if successor || level >= formatlevel.WriteOutcomes {
+	if successor || level >= member.WriteOutcomesLevel {
 		m.Members.SetLevel(level) // it selects the Clock, and idempotency keys need it
 	}
 	m.tables.restore()
@@ -85,7 +84,7 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 
 // convert brings the data into the form of their format level. It writes nothing if they have that form.
 func (x *executor) convert() {
-	if x.m.Members.Level() >= formatlevel.MergedPermissions {
+	if x.m.Members.Level() >= member.MergedPermissionsLevel {
 		x.m.Auth.MergePermissions()
 	}
 }

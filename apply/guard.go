@@ -5,7 +5,6 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/leaserights"
 	"github.com/coordd/coordd/lease"
 )
 
@@ -85,7 +84,7 @@ func (p permits) put(r *rpcpb.PutRequest) error {
 // leaseKeys checks that the caller may write all keys of a lease. Otherwise it could delete them by
 // revoking the lease, or learn of them.
 func (p permits) leaseKeys(id int64) error {
-	return leaserights.View{Users: p.st, Caller: p.caller, Leases: p.leases}.MayWrite(id)
+	return LeaseRights{Users: p.st, Caller: p.caller, Leases: p.leases}.MayWrite(id)
 }
 
 func (p permits) deleteRange(r *rpcpb.DeleteRangeRequest) error {

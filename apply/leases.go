@@ -5,8 +5,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 )
 
 func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
@@ -14,7 +14,7 @@ func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
 		return failed(errs.ErrTooManyLeases)
 	}
 	d := lease.Details{Owner: x.owner()}
-	if x.m.Members.Level() >= formatlevel.LeaseNames {
+	if x.m.Members.Level() >= member.LeaseNamesLevel {
 		d.Name = strings.Clone(r.GetName())
 	}
 	change, err := x.m.Leases.Grant(lease.ID(r.GetID()), r.GetTTL(), d)
@@ -43,7 +43,7 @@ func (x *executor) leaseRevoke(c *Call, r *rpcpb.LeaseRevokeRequest) Result {
 	}
 	t := x.m.KV.Begin()
 	// A revoke with a term comes from the leader's clock.
-	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.m.Members.Level() >= formatlevel.ExpiryEvents {
+	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.m.Members.Level() >= member.ExpiryEventsLevel {
 		t.Expiring()
 	}
 	for _, key := range keys {

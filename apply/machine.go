@@ -11,16 +11,14 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply/outcome"
+	"github.com/coordd/coordd/apply/quota"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/entrykind"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/internal/tables/outcome"
-	"github.com/coordd/coordd/internal/tables/quota"
-	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/mvcc/timeline"
 	"github.com/coordd/coordd/pkg/verify"
 )
 
@@ -180,10 +178,10 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 			c.Wanted = true
 		}
 	}
-	if m.Damage() != nil && entrykind.Has(req, entrykind.NeedsKeys) {
+	if m.Damage() != nil && HasTrait(req, NeedsKeys) {
 		return id, failed(errs.ErrDiverged)
 	}
-	if stamped && m.Members.Level() >= formatlevel.RevisionTimes {
+	if stamped && m.Members.Level() >= member.RevisionTimesLevel {
 		m.Times.Mark(m.exec.rev+1, unixMs)
 	}
 	res = m.chain.Apply(c)
@@ -209,7 +207,7 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 //   - A change of users or roles may revoke the right to watch. The events before it may still be
 //     delivered, and those after it may not.
 func BeginsRun(e *raftpb.Entry) bool {
-	return entrykind.EntryHas(e, entrykind.StartsBatch)
+	return EntryHasTrait(e, StartsBatch)
 }
 
 // Revokes returns the lease that e revokes. ok is false if e revokes none. For expiries of

@@ -14,9 +14,9 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/tables/outcome"
+	"github.com/coordd/coordd/apply/outcome"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 )
 
@@ -51,7 +51,7 @@ func (r *replica) wantRepeat(req *requestpb.InternalRaftRequest, revision int64)
 // Any write can be sent again at any time. That changes nothing, and gives the first result. Only its pairs can be
 // gone, after a compaction or the loss of a permission.
 func TestRepeatedWritesAgainstModel(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	type sent struct {
 		req *requestpb.InternalRaftRequest
 		res apply.Result

@@ -7,14 +7,14 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 )
 
 // changeQuotas carries out a request about the quotas of prefixes.
 func (x *executor) changeQuotas(r *requestpb.InternalRaftRequest) Result {
 	switch {
-	case x.m.Members.Level() < formatlevel.Quotas:
+	case x.m.Members.Level() < member.QuotasLevel:
 		return failed(errs.ErrQuotasUnsupported)
 	case r.GetQuotaSet() != nil:
 		q, err := x.m.Quotas.Set(r.GetQuotaSet(), x.rev)

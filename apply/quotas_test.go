@@ -14,11 +14,9 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/quota"
+	"github.com/coordd/coordd/apply/quota"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testrace"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -153,8 +151,8 @@ func (m *tenants) write(t *testing.T, r *replica, rng *rand.Rand, name func() st
 
 // Counts arrive late, twice, in any order or never, while rows are removed at any pace and the member crashes.
 func TestQuotasAgainstModel(t *testing.T) {
-	testlong.Skip(t)
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	testenv.SkipLong(t)
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	name := func() (s string) {
 		for range 1 + rng.IntN(3) {
 			s += []string{"a", "b", "\xff"}[rng.IntN(3)]
@@ -165,7 +163,7 @@ func TestQuotasAgainstModel(t *testing.T) {
 	var counts []*requestpb.InternalRaftRequest
 	refusals, exact := 0, 0
 	reached := func() bool { return refusals >= 20 && exact >= 1000 }
-	for range testseed.Until(t, 4000, "20 refusals and 1000 exact counts", reached) {
+	for range testenv.SeedsUntil(t, 4000, "20 refusals and 1000 exact counts", reached) {
 		switch x := rng.IntN(100); {
 		case x < 4:
 			prefix, limit := name(), [2]int64{rng.Int64N(8) - 1, rng.Int64N(5)*1000 - 1}
@@ -229,8 +227,8 @@ func TestQuotaRefusalsAndRepeatedWrites(t *testing.T) {
 }
 
 func TestLimitsOfQuotas(t *testing.T) {
-	testlong.Skip(t)
-	testrace.SkipSequential(t)
+	testenv.SkipLong(t)
+	testenv.SkipSequential(t)
 	r := newReplica(t)
 	r.do(raise(member.FailoverLevel, testOrigin))
 	r.wantError(setQuota("a", 1, 0), errs.ErrQuotasUnsupported)

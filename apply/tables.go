@@ -2,14 +2,13 @@ package apply
 
 import (
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply/outcome"
+	"github.com/coordd/coordd/apply/quota"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/internal/tables/outcome"
-	"github.com/coordd/coordd/internal/tables/quota"
-	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/timeline"
 )
 
 // listTables returns the replicated tables of m. Add a new one at the end: a table may use those before it, and the
@@ -110,7 +109,7 @@ func (m *Machine) outcomeTable() table {
 		},
 		flush:   func() { m.Outcomes.Flush() },
 		sum:     func() uint32 { return m.Outcomes.Sum() },
-		restore: func() { m.Outcomes.Restart(m.Members.Level() >= formatlevel.WriteOutcomes) },
+		restore: func() { m.Outcomes.Restart(m.Members.Level() >= member.WriteOutcomesLevel) },
 	}
 }
 
@@ -142,7 +141,7 @@ func (m *Machine) quotaTable() table {
 		raised:    func(rev int64) { m.Quotas.Compacted(rev) },
 		restore: func() {
 			m.Quotas.Distrust()
-			if m.Members.Level() < formatlevel.Quotas {
+			if m.Members.Level() < member.QuotasLevel {
 				m.Quotas.DropAll()
 			}
 		},

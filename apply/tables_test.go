@@ -160,7 +160,7 @@ func eachTableWaitsForItsLevel(t *testing.T) {
 		for _, b := range bucketsFrom(first) {
 			if storedRows(t, r.m, b) != "" {
 				t.Errorf("bucket %s is written at format level %d, whose releases lack it: "+
-					"give it a level in internal/tables/formatlevel, and check that in the executor", b, level)
+					"give it a level in member/formatlevel.go, and check that in the executor", b, level)
 			}
 		}
 	}

@@ -8,11 +8,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/coordd/coordd/api/fieldnum"
-	"github.com/coordd/coordd/internal/tables/entrykind"
-	"github.com/coordd/coordd/internal/tables/timeline"
+	"github.com/coordd/coordd/mvcc/timeline"
 )
 
-// Stamper puts the leader's time in front of entries, see package internal/tables/timeline. It belongs to the goroutine
+// Stamper puts the leader's time in front of entries, see package mvcc/timeline. It belongs to the goroutine
 // that appends them. The zero value is ready to use.
 type Stamper struct {
 	// term and unixMs are the term and the time of the last mark.
@@ -39,9 +38,9 @@ func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (ap
 	}
 }
 
-// isDated reports whether an entry needs the time, see [entrykind.Dated].
+// isDated reports whether an entry needs the time, see [Dated].
 func isDated(e *raftpb.Entry) bool {
-	return entrykind.EntryHas(e, entrykind.Dated)
+	return EntryHasTrait(e, Dated)
 }
 
 // has reports whether the request in e sets a field.

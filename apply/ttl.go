@@ -4,8 +4,8 @@ import (
 	"hash/crc32"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 )
 
@@ -15,7 +15,7 @@ import (
 // A member of an earlier release proposes the field without knowing it. So the field has no effect below the level,
 // and any value is valid.
 func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
-	if r.GetTtlSeconds() <= 0 || x.m.Members.Level() < formatlevel.PutTTL {
+	if r.GetTtlSeconds() <= 0 || x.m.Members.Level() < member.PutTTLLevel {
 		return otherwise
 	}
 	ttl := min(r.GetTtlSeconds(), lease.MaxTTL)

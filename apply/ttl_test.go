@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -79,7 +79,7 @@ func TestLeaseFeaturesNeedTheirLevel(t *testing.T) {
 // After any writes and crashes, the leases are exactly those of the keys, and each has the TTL of its put. The changes
 // in the results lead to the same leases.
 func TestImplicitLeasesAgainstModel(t *testing.T) {
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	r := newReplica(t)
 	r.do(raise(member.LeaseLevel, testOrigin))
 	model, reported := map[string]int64{}, map[lease.ID]bool{} // the TTL of each key; the leases that exist

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -311,7 +311,7 @@ func TestReadTxnEndsWithContext(t *testing.T) {
 }
 
 func TestOpenReportsTheFile(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	r := newReplica(t)
 	if _, err := apply.Open(filepath.Dir(r.path), apply.Options{}); err == nil {
 		t.Error("a directory was opened")

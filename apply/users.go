@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
+	"github.com/coordd/coordd/member"
 )
 
 // Login is a token that a user has got. All members accept it from now on.
@@ -93,7 +93,7 @@ func (x *executor) userRequest(r *requestpb.InternalRaftRequest) (resp any, err 
 
 // changeGeneration calls change, and responds with the generation that the user has afterwards.
 func (x *executor) changeGeneration(change func(user, generation string) error, user, generation string) (any, error) {
-	if x.m.Members.Level() < formatlevel.CredentialGenerations {
+	if x.m.Members.Level() < member.CredentialGenerationsLevel {
 		return nil, errs.ErrCredentialsUnsupported
 	}
 	if err := change(user, generation); err != nil {

@@ -19,12 +19,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/coordd/coordd/admin/locklist"
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/fanout"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/operator/doctor"
-	"github.com/coordd/coordd/internal/operator/servicelist"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/pkg/fanout"
+	"github.com/coordd/coordd/protocol"
 )
 
 const (
@@ -130,7 +130,7 @@ func (c *collector) evaluate(life context.Context, cl *client.Client) {
 // search returns the counts for jobs and groups. A slow search is repeated less often.
 func (c *collector) search(ctx context.Context, cl *client.Client, now time.Time) []prometheus.Metric {
 	if begin := time.Now(); !begin.Before(c.nextSearch) {
-		s := servicelist.Search{
+		s := locklist.ServiceSearch{
 			Client:  cl,
 			Now:     now,
 			Timeout: callTime,

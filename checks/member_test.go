@@ -14,8 +14,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/secret"
 )
 
 // A member with a secret and authentication also finds what only root may see. One without a quorum reports that.

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // guard makes members require a token, which they issue for a password.
@@ -101,7 +101,7 @@ func TestTokenRenewal(t *testing.T) {
 
 // A call ends if the server refuses every token.
 func TestTokenRefusedForever(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	n := newNetwork(t, "a")
 	g := newGuard(n, "p")
 	var calls atomic.Int64

@@ -28,8 +28,8 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // balancer routes each call to a member of a real cluster, and answers pings itself. New calls go to the first member.
@@ -137,7 +137,7 @@ func (b *balancer) relay(_ any, in grpc.ServerStream) error {
 	}()
 	err = pass(out.RecvMsg, func(m any) error {
 		if method != services.Cluster_MemberList_FullMethodName {
-			if err := backoff.Sleep(ctx, time.Duration(b.delay.Load())); err != nil {
+			if err := clock.Sleep(ctx, time.Duration(b.delay.Load())); err != nil {
 				return status.FromContextError(err).Err()
 			}
 		}
@@ -215,7 +215,7 @@ func TestWatchLeavesHungMemberBehindBalancer(t *testing.T) {
 
 // The writes are plain calls at first, and part of batches after some more.
 func TestCallsLeaveHungMemberBehindBalancer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, before := range []int64{1, 40} {
 		t.Run(fmt.Sprint(before, " writes before"), func(t *testing.T) {
 			behindBalancers(t, func(b *balancer, c *client.Client) {
@@ -241,7 +241,7 @@ func TestCallsLeaveHungMemberBehindBalancer(t *testing.T) {
 }
 
 func TestLockLeavesHungMemberBehindBalancer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, arrives := range map[string]bool{"in the queue": true, "before the request": false} {
 		t.Run(name, func(t *testing.T) {
 			behindBalancers(t, func(b *balancer, c *client.Client) {
@@ -373,7 +373,7 @@ func TestOnlyMemberKeepsItsWorkIfSlow(t *testing.T) {
 
 // All members answer probes at once, and all else late. Nothing takes longer than its first request.
 func TestSlowMembersKeepTheirWorkBehindBalancer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	type prepare func(b *balancer, c *client.Client) (work func(ctx context.Context) error)
 	write := func(before int) prepare {
 		return func(b *balancer, c *client.Client) func(context.Context) error {
@@ -438,7 +438,7 @@ func (b *balancer) rotatingClient(endpoints int, opts ...client.Option) *client.
 }
 
 func TestLeaseOutlivesSlowMembersBehindBalancer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for delay, endpoints := range map[time.Duration]int{5 * time.Second: 2, 6 * time.Second: 1, 14 * time.Second: 1} {
 		t.Run(delay.String(), func(t *testing.T) {
 			withBalancer(t, func(b *balancer) {
@@ -467,7 +467,7 @@ func TestSlowTryLockIsSentOnce(t *testing.T) {
 }
 
 func TestSemaphoreLeavesHungMemberBehindBalancer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	behindBalancers(t, func(b *balancer, c *client.Client) {
 		release := b.occupy()
 		s := must.Get(concurrency.NewSession(b.t.Context(), c))(b.t)
@@ -486,7 +486,7 @@ func TestSemaphoreLeavesHungMemberBehindBalancer(t *testing.T) {
 
 // A waiter lists a long queue rarely or never, and still notices its turn at the next look.
 func TestWaiterInLongQueueBehindBalancer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, test := range map[string]struct {
 		request *lockpb.LockRequest
 		lists   int

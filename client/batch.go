@@ -18,10 +18,9 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/batch"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 const (
@@ -33,7 +32,7 @@ const (
 	callBytes = 128
 )
 
-// batcher sends the small calls of an endpoint in batches (package internal/base/batch), while there are many. Until its
+// batcher sends the small calls of an endpoint in batches (package protocol), while there are many. Until its
 // stream is open, calls are plain ones. So only those have to deal with connections.
 type batcher struct {
 	stream atomic.Pointer[batchStream] // nil unless it takes calls
@@ -85,7 +84,7 @@ func (c *Client) runBatches(e *endpoint) {
 		late:   make(chan struct{}),
 		open:   map[uint64]*batchCall{},
 	}
-	s.alarm = batch.NewAlarm(&s.mu, s.open)
+	s.alarm = protocol.NewBatchAlarm(&s.mu, s.open)
 	s.smallAnswers = first.GetSmallAnswers()
 	s.proxied = err == nil && proxied(stream)
 	b.mu.Lock()
@@ -134,7 +133,7 @@ type batchStream struct {
 	callers sync.WaitGroup
 
 	smallAnswers bool // the member keeps large responses out of the stream
-	proxied      bool // the stream ends after batch.StreamBytes
+	proxied      bool // the stream ends after protocol.BatchStreamBytes
 
 	mu       sync.Mutex // guards the fields below, and batchCall.sent
 	last     uint64     // id of the last call
@@ -142,7 +141,7 @@ type batchStream struct {
 	open     map[uint64]*batchCall
 	queue    []*batchCall
 	canceled []uint64
-	alarm    *batch.Alarm[*batchCall]
+	alarm    *protocol.BatchAlarm[*batchCall]
 	retired  bool // it takes no further calls
 	heard    bool // a message has arrived since the sentry last looked
 }
@@ -169,10 +168,10 @@ func (c *batchCall) wake(inTime bool) {
 	}
 }
 
-// Due implements batch.Call.
+// Due implements protocol.BatchCall.
 func (c *batchCall) Due() time.Time { return c.until }
 
-// Expire implements batch.Call.
+// Expire implements protocol.BatchCall.
 func (c *batchCall) Expire() { c.wake(false) }
 
 var (
@@ -246,14 +245,14 @@ func (s *batchStream) await(ctx context.Context, c *batchCall) error {
 func (s *batchStream) enqueue(c *batchCall) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.retired || len(s.open) >= batch.MaxOpen {
+	if s.retired || len(s.open) >= protocol.BatchMaxOpen {
 		return false
 	}
 	s.last++
 	s.callers.Add(1)
 	c.Id, s.open[s.last], s.queue = s.last, c, append(s.queue, c)
 	s.alarm.Add(c)
-	if s.bytes += len(c.Request) + len(c.token) + callBytes; s.proxied && s.bytes >= batch.StreamBytes {
+	if s.bytes += len(c.Request) + len(c.token) + callBytes; s.proxied && s.bytes >= protocol.BatchStreamBytes {
 		s.retireLocked()
 	}
 	if len(s.queue) == 1 {
@@ -276,7 +275,7 @@ func (s *batchStream) cancel(c *batchCall) (sent bool) {
 	return c.sent
 }
 
-func (s *batchStream) notify() { wakeup.Send(s.wake) }
+func (s *batchStream) notify() { clock.Wake(s.wake) }
 
 // retire lets the stream end when its calls are answered.
 func (s *batchStream) retire() {
@@ -333,7 +332,7 @@ func (s *batchStream) take() (m *coorddpb.BatchRequest, open int, retired bool) 
 		}
 		size := 0
 		for _, c := range s.queue {
-			if len(m.Calls) > 0 && (c.token != m.Token || size >= batch.MessageBytes) {
+			if len(m.Calls) > 0 && (c.token != m.Token || size >= protocol.BatchMessageBytes) {
 				break
 			}
 			m.Token = c.token

@@ -24,7 +24,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // linkRate is the number of bytes that a slowLink receives per second.
@@ -70,7 +70,7 @@ func withSlowLink(t *testing.T, test func(l *lossy, c *client.Client, dials *ato
 
 // Plain calls share the link in frames. So a put waits for a small part of each response, and not for canceled ones.
 func TestPutPassesLargeResponses(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, read := range map[string]func(ctx context.Context, c *client.Client){
 		"get": func(ctx context.Context, c *client.Client) { _, _ = c.Get(ctx, "large") },
 		"transaction": func(ctx context.Context, c *client.Client) {
@@ -103,7 +103,7 @@ func TestPutPassesLargeResponses(t *testing.T) {
 
 // The responses need more memory than a client gets, and more time than it may pause.
 func TestSteadyReaderStaysConnected(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	withSlowLink(t, func(l *lossy, c *client.Client, dials *atomic.Int32) {
 		var reads sync.WaitGroup
 		for range 250 {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // apiVersion is in the metadata of every call.
@@ -122,7 +122,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 				return v.err
 			}
 			// The first new token is used at once. If it is refused, too, users are being changed.
-			if backoff.Sleep(ctx, c.opts.retry.pause(renewals, 2)) != nil {
+			if clock.Sleep(ctx, c.opts.retry.pause(renewals, 2)) != nil {
 				return c.contextError(ctx, k, nil, attempt{}, &CallError{
 					Method:   k.method,
 					Endpoint: e.name,

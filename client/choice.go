@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/coordd/coordd/internal/base/slowness"
+	"github.com/coordd/coordd/protocol"
 )
 
 const (
@@ -115,8 +115,8 @@ func (s standing) afterCheck(begin, end time.Time, usual time.Duration, serves, 
 	switch {
 	case took >= probeTimeout && s.owed == 0:
 		s.rest = min(max(2*s.rest, probeFirst), wearyRest)
-	case begin.Sub(s.checked) > 2*s.rest+probeFirst, took < slowness.ProbeMargin && !late:
-		s.rest = slowness.ProbeMargin
+	case begin.Sub(s.checked) > 2*s.rest+probeFirst, took < protocol.ProbeMargin && !late:
+		s.rest = protocol.ProbeMargin
 	default:
 		s.rest = min(2*s.rest, longestRest)
 	}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client/internal/namespaced"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 // Client is a client of one cluster. Any number of goroutines may use it. Create it with [New] or

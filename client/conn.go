@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client/internal/namespaced"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 // Conn returns a connection for the generated clients of package services, and for proxies. It sends each call

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/coordd/coordd/api/codec"
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // defaultPort is the port of endpoints that contain only a host.
@@ -124,7 +124,7 @@ func (o *options) outerTimeout() time.Duration {
 	if len(o.dialOptions) > 0 {
 		return max(o.dialTimeout, 20*time.Second)
 	}
-	return nettimeout.ConnectTimeout
+	return dial.ConnectTimeout
 }
 
 // connect returns the gRPC connection of an endpoint. It does not dial.
@@ -144,7 +144,7 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 		creds = credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12})
 	}
 	life, end := context.WithCancel(context.Background())
-	connector := nettimeout.NewConnector(life, o.dialTimeout, func(ctx context.Context) (net.Conn, error) {
+	connector := dial.NewConnector(life, o.dialTimeout, func(ctx context.Context) (net.Conn, error) {
 		return o.dial(ctx, a.network, a.dial)
 	})
 	opts := []grpc.DialOption{

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // ErrUnknownOutcome is the error of a write that may or may not have been applied. Test for it with errors.Is.

@@ -24,9 +24,8 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 var faultsTime = flag.Duration("client.faults", 5*time.Second, "time after which TestFaults starts no new seed")
@@ -37,8 +36,8 @@ var faultsTime = flag.Duration("client.faults", 5*time.Second, "time after which
 //
 //	go test ./client -run '^TestFaults$' -client.faults 10m -timeout 0
 func TestFaults(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 0)
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 0)
 	runs := uint64(0)
 	for begin := time.Now(); runs == 0 || time.Since(begin) < *faultsTime; runs++ {
 		synctest.Test(t, func(t *testing.T) { testFaults(t, seed+runs) }) // ends the test after a failure

@@ -20,8 +20,8 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/slowness"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 // health is the result of a probe, from the best to the worst.
@@ -86,7 +86,7 @@ func (p *pool) check(e *endpoint, waiting bool) {
 func (p *pool) refreshLocked() {
 	p.weary = false
 	for _, e := range p.eps {
-		e.rest = slowness.ProbeMargin
+		e.rest = protocol.ProbeMargin
 		p.reviewLocked(e)
 	}
 }
@@ -105,7 +105,7 @@ func (p *pool) compare(e *endpoint) bool {
 		}
 	})
 	found := p.probe(ctx, e, true)
-	for found >= notServing && backoff.Sleep(ctx, 2*probeFirst) == nil {
+	for found >= notServing && clock.Sleep(ctx, 2*probeFirst) == nil {
 		found = min(found, p.probe(ctx, e, true)) // the last one may have had no time
 	}
 	cancel()
@@ -129,17 +129,17 @@ func (p *pool) compare(e *endpoint) bool {
 func (p *pool) challenge(ctx context.Context, e *endpoint) (winner *endpoint, heard bool) {
 	begin := time.Now()
 	rival, served := p.rival(e, nil), false
-	for pause := slowness.ProbeMargin / 2; rival != nil && backoff.Sleep(ctx, pause) == nil; {
+	for pause := protocol.ProbeMargin / 2; rival != nil && clock.Sleep(ctx, pause) == nil; {
 		sent := time.Now()
 		found := p.probeOnce(ctx, rival, true)
 		heard = heard || found != silent
 		switch {
 		case found != healthy:
 			rival, served, pause = p.rival(e, rival), false, 2*pause
-		case served && ctx.Err() == nil && slowness.Slow(time.Since(begin), time.Since(sent), slowness.ProbeMargin):
+		case served && ctx.Err() == nil && protocol.Slow(time.Since(begin), time.Since(sent), protocol.ProbeMargin):
 			return rival, true
 		default:
-			served, pause = true, slowness.ProbeMargin*2/3
+			served, pause = true, protocol.ProbeMargin*2/3
 		}
 	}
 	return nil, heard

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const ms = time.Millisecond
@@ -40,7 +40,7 @@ func withLagging(t *testing.T, test func(*testing.T, *lagging), opts ...client.O
 				if count.Add(1); i == 0 && count == &l.calls {
 					l.first.Add(1)
 				}
-				return backoff.Sleep(ctx, time.Duration(l.lag[i].Load()))
+				return clock.Sleep(ctx, time.Duration(l.lag[i].Load()))
 			}
 			m := n.at(name)
 			m.onMemberList = func(ctx context.Context, _ *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
@@ -51,7 +51,7 @@ func withLagging(t *testing.T, test func(*testing.T, *lagging), opts ...client.O
 			}
 			m.onRange = func(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {
 				if string(r.Key) == "big" {
-					_ = backoff.Sleep(ctx, time.Second)
+					_ = clock.Sleep(ctx, time.Second)
 				}
 				return new(rpcpb.RangeResponse), wait(ctx, &l.calls)
 			}
@@ -72,7 +72,7 @@ type laggingWatch struct {
 }
 
 func (g laggingWatch) Send(r *rpcpb.WatchResponse) error {
-	_ = backoff.Sleep(g.Context(), time.Duration(g.lag.Load()))
+	_ = clock.Sleep(g.Context(), time.Duration(g.lag.Load()))
 	return g.BidiStreamingServer.Send(r)
 }
 
@@ -213,7 +213,7 @@ type mutedConn struct {
 func (c mutedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	for err == nil && c.muted() {
-		err = backoff.Sleep(c.ctx, 50*ms)
+		err = clock.Sleep(c.ctx, 50*ms)
 	}
 	return n, err
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // ErrDifferentClusters is wrapped by the error of [Client.CheckEndpoints].
@@ -62,7 +62,7 @@ func (c *Client) CheckEndpoints(ctx context.Context) error {
 	if len(names) < 2 {
 		return nil
 	}
-	ctx, cancel := nettimeout.WithTimeoutFor(ctx, time.Now(), compareTimeout, names...)
+	ctx, cancel := dial.WithTimeoutFor(ctx, time.Now(), compareTimeout, names...)
 	defer cancel()
 	all := make([]identity, len(names))
 	var wg sync.WaitGroup
@@ -117,7 +117,7 @@ func (c *Client) identify(ctx context.Context, name string) identity {
 
 // compareEndpoints logs the errors of CheckEndpoints until the client is closed.
 func (c *Client) compareEndpoints() {
-	for pause := compareFirst; backoff.Sleep(c.ctx, pause) == nil; pause = compareInterval {
+	for pause := compareFirst; clock.Sleep(c.ctx, pause) == nil; pause = compareInterval {
 		if err := c.CheckEndpoints(c.ctx); err != nil {
 			c.opts.log.Error("calls of this client go to different clusters", zap.Error(err))
 		}

@@ -16,8 +16,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Times of the keepalive stream. A stall is the time without a response after which the stream
@@ -154,7 +153,7 @@ func (m *leaseMux) endLocked(id int64, cause error) {
 }
 
 // signal wakes the sender.
-func (m *leaseMux) signal() { wakeup.Send(m.wake) }
+func (m *leaseMux) signal() { clock.Wake(m.wake) }
 
 // run keeps a stream open while there are leases.
 func (m *leaseMux) run() {
@@ -251,7 +250,7 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		}
 		ended <- errSilent
 		// Flow control may block the sender.
-		if backoff.Sleep(contested, shortestStall) == nil {
+		if clock.Sleep(contested, shortestStall) == nil {
 			s.cancel(errSilent)
 		}
 	})
@@ -263,7 +262,7 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	lingers := errors.Is(err, errSilent)
 	end := func() {
 		if lingers {
-			_ = backoff.Sleep(s.ctx, longestStall) // ends early with the client
+			_ = clock.Sleep(s.ctx, longestStall) // ends early with the client
 		}
 		s.cancel(nil)
 		receiver.Wait()

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -68,7 +68,7 @@ func (m *leaseMux) contest(ctx context.Context, e *endpoint, current *renewalStr
 			wait = pause
 		}
 		// The loop ends with ctx.
-		_ = backoff.Sleep(ctx, wait)
+		_ = clock.Sleep(ctx, wait)
 	}
 	rivals.Wait()
 	return winner, decided

@@ -10,12 +10,12 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The balancer has not noticed the fault yet, and leads further streams to the member that hangs.
 func TestSessionOutlivesStrayRivals(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for strays := range 7 {
 		t.Run(fmt.Sprint(strays), func(t *testing.T) {
 			withBalancer(t, func(b *balancer) {

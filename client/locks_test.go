@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // queue makes a member answer Lock calls when free is closed, and counts the calls.
@@ -210,7 +210,7 @@ func TestSnapshotStaysAtLaggingMember(t *testing.T) {
 		n := newNetwork(t, "a", "b")
 		n.at("a").onMemberList = lag
 		n.at("a").onSnapshot = func(_ *rpcpb.SnapshotRequest, g grpc.ServerStreamingServer[rpcpb.SnapshotResponse]) error {
-			_ = backoff.Sleep(g.Context(), time.Minute)
+			_ = clock.Sleep(g.Context(), time.Minute)
 			return g.Send(new(rpcpb.SnapshotResponse))
 		}
 		c := n.client([]string{"a", "b"})

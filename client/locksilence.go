@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 // queued is a request that waits for a lock or an election.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // at sends a call once to the endpoint with a name, or to any endpoint if the name is empty. If the
@@ -55,7 +55,7 @@ func (c *Client) sendTo(ctx context.Context, e *endpoint, k call, req, resp any)
 // only be slow to connect. Only a call with a deadline waits for that. It waits no longer than a slow attempt
 // lasts, because its deadline may allow hours for a transfer or a defragmentation.
 func (c *Client) awaitsConnection(ctx context.Context, began time.Time, err error) bool {
-	if time.Since(began) >= nettimeout.Longest {
+	if time.Since(began) >= dial.Longest {
 		return false
 	}
 	if failed, ok := errors.AsType[*CallError](err); ok {
@@ -64,7 +64,7 @@ func (c *Client) awaitsConnection(ctx context.Context, began time.Time, err erro
 	if _, limited := ctx.Deadline(); !limited || c.opts.retry.MaxAttempts > 0 || !errtext.ConnectTimedOut(err) {
 		return false
 	}
-	return backoff.Sleep(ctx, connectWait) == nil && !ended(ctx)
+	return clock.Sleep(ctx, connectWait) == nil && !ended(ctx)
 }
 
 // unaryAt is like unary, but calls one endpoint.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // offerAge is the age at which an offer is renewed. A write with a very old index could be taken for one whose outcome

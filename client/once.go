@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/idempotency"
+	"github.com/coordd/coordd/protocol"
 )
 
 // slots is the source of the ids of writes. The cluster remembers the last write of each slot. So a
@@ -152,7 +152,7 @@ func stamping(ctx context.Context, method string, req, resp any, cc *grpc.Client
 			}
 		}
 	}
-	return next(idempotency.Sendable(ctx), method, req, resp, cc, opts...)
+	return next(protocol.EncodeIdempotencyKey(ctx), method, req, resp, cc, opts...)
 }
 
 // decideOnce returns the decision v after an attempt of a write, changed for what its id allows.

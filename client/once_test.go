@@ -28,12 +28,11 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/batch"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 // lossy is a real cluster whose connections to clients can lose answers.
@@ -132,7 +131,7 @@ func (l *lossy) version(key string) int64 {
 
 // Writers count with puts while connections break. Each put succeeds, runs once, and returns the pair that it has replaced.
 func TestWritesRunOnce(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	replaceMetadata := func(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		return next(metadata.NewOutgoingContext(ctx, nil), method, req, resp, cc, opts...)
 	}
@@ -169,7 +168,7 @@ func (l *lossy) enableAuth() {
 func (l *lossy) count(c *client.Client, prefix string) {
 	const writers, each = 8, 60
 	var mu sync.Mutex
-	lost, rng := 0, rand.New(rand.NewPCG(testseed.Or(l.t, 0), 0))
+	lost, rng := 0, rand.New(rand.NewPCG(testenv.SeedOr(l.t, 0), 0))
 	lose := func() bool {
 		mu.Lock()
 		defer mu.Unlock()
@@ -414,7 +413,7 @@ func TestBatches(t *testing.T) {
 		l.silent.Store(true)
 		l.put(l.nodes[0].Client(), "other")
 		var wg sync.WaitGroup
-		for range batch.MaxOpen + 50 {
+		for range protocol.BatchMaxOpen + 50 {
 			wg.Go(func() { l.put(c, "many") })
 		}
 		wg.Go(func() { l.put(c, strings.Repeat("large", 10_000)) })
@@ -422,7 +421,7 @@ func TestBatches(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		l.silent.Store(false)
-		if wg.Wait(); l.version("many") != batch.MaxOpen+50 {
+		if wg.Wait(); l.version("many") != protocol.BatchMaxOpen+50 {
 			t.Errorf("version %d", l.version("many"))
 		}
 		if time.Sleep(3 * time.Second); l.batches() != 0 {
@@ -433,7 +432,7 @@ func TestBatches(t *testing.T) {
 
 // A key holds at all members for its lifetime, whoever leads meanwhile, and expires soon after.
 func TestIdempotencyKey(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	withLossy(t, 3, func(l *lossy) {
 		c := l.client()
 		put := func(value string, keys ...string) (int64, error) {
@@ -541,7 +540,7 @@ func TestSlowWritesComeThrough(t *testing.T) {
 		policy.MaxAttempts = 1
 		for _, retry := range []client.RetryPolicy{policy, client.DefaultRetryPolicy()} {
 			c := l.client(client.WithRetry(retry), client.WithCredentialsFrom(func(ctx context.Context) (string, string, error) {
-				return "root", "secret", backoff.Sleep(ctx, 3*time.Second)
+				return "root", "secret", clock.Sleep(ctx, 3*time.Second)
 			}))
 			l.put(c, "k")
 		}

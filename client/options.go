@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // Default values of the options.
@@ -72,7 +72,7 @@ func newOptions(list []Option) (options, error) {
 		watchBuffer:      DefaultWatchBufferBytes,
 		idleChecks:       time.Minute,
 		retry:            DefaultRetryPolicy(),
-		dialer:           workdir.Current().Dialer(nettimeout.Dial),
+		dialer:           userfile.CurrentWorkDir().Dialer(dial.Dial),
 		log:              zap.NewNop(),
 	}
 	for _, set := range list {

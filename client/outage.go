@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // Times of the warnings about an outage.
@@ -68,7 +68,7 @@ func (o *outage) failed(endpoint string, err error) {
 // waited records that the context of a call ended while the call waited for its endpoint. It returns the failure of
 // DNS or of the calls before it, which is the reason, or nil if there is none.
 func (o *outage) waited(method, endpoint string, err error) *CallError {
-	if d := nettimeout.System.Slowest(endpoint); d.Unanswered && d.Took >= nettimeout.Slow {
+	if d := dial.System.Slowest(endpoint); d.Unanswered && d.Took >= dial.Slow {
 		o.failed(endpoint, status.Errorf(codes.Unavailable, "lookup %s: DNS is slow or down", d.Name))
 	}
 	if f := o.last.Load(); f != nil {

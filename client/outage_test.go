@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // Everything that ends with its context while no member can be reached returns an error that wraps the cause of the
@@ -126,7 +126,7 @@ func TestScanNamesReason(t *testing.T) {
 
 // While no endpoint serves a call, a watch or a keeper without a deadline, the client logs the reason once in a while.
 func TestOutageIsLogged(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, do := range map[string]func(context.Context, *client.Client){
 		"call":   func(ctx context.Context, c *client.Client) { _, _ = c.Get(ctx, "k") },
 		"watch":  func(ctx context.Context, c *client.Client) { _, _ = c.Watch(ctx, "k").Next(ctx) },
@@ -182,7 +182,7 @@ func TestNoOutageWithOneEndpoint(t *testing.T) {
 // With WithPermanentErrors, a call ends when each endpoint has failed once. After a first success, and if another
 // endpoint works, calls go on as without the option.
 func TestPermanentErrors(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, "a", "b")
 		reason := errors.New("wrong certificate")

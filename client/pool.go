@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // endpoint is an address of the cluster with its connection.
@@ -220,11 +220,11 @@ func (e *endpoint) staysConnecting(ctx context.Context) bool {
 // ends when an endpoint is connected. It returns an error if ctx ends.
 func (p *pool) pauseAfter(ctx context.Context, a attempt, d time.Duration) error {
 	if a.sent || p.anyReady() {
-		return backoff.Sleep(ctx, d)
+		return clock.Sleep(ctx, d)
 	}
 	const step = 100 * time.Millisecond
 	for ; d > 0 && !p.anyReady(); d -= step {
-		if err := backoff.Sleep(ctx, min(d, step)); err != nil {
+		if err := clock.Sleep(ctx, min(d, step)); err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // Quota is the quota of a prefix, with its usage.

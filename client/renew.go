@@ -10,7 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/lockpb"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // renewInterval is the time between two reads of a folder with credentials.
@@ -20,7 +20,7 @@ const renewInterval = 20 * time.Second
 // the client is closed.
 func (p *pool) followRenewals(f folder, known *x509.Certificate) {
 	var outdated []*endpoint
-	for backoff.Sleep(p.ctx, renewInterval) == nil {
+	for clock.Sleep(p.ctx, renewInterval) == nil {
 		if cert := f.certificate(); !cert.Equal(known) {
 			p.mu.Lock()
 			known, outdated = cert, slices.Clone(p.eps)

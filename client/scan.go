@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // scanPage is the number of pairs in a page if the server does not support RangeStream.
@@ -257,7 +257,7 @@ func (s *Scan) failed(e *endpoint, err error, failures int) error {
 		return callError(k, e, v)
 	}
 	s.c.outage.failed(e.name, v.err)
-	if backoff.Sleep(s.ctx, s.c.opts.retry.pause(failures, s.c.pool.size())) != nil {
+	if clock.Sleep(s.ctx, s.c.opts.retry.pause(failures, s.c.pool.size())) != nil {
 		return &CallError{
 			Method:   k.method,
 			Endpoint: e.name,

@@ -13,9 +13,9 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol/errtext"
+	"github.com/coordd/coordd/secret"
 )
 
 // WithCredentialsDir connects and logs in with a folder that "coordd credentials" has written. All

@@ -18,10 +18,9 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/secret"
 )
 
 // secretFront is the TLS of a secret in front of a node. Each user has its name as its generation,
@@ -37,7 +36,7 @@ type secretFront struct {
 func newSecretFront(t *testing.T) *secretFront {
 	f := &secretFront{t: t, file: t.TempDir() + "/secret", dir: t.TempDir(), network: embed.NewNetwork()}
 	var err error
-	f.set, err = credfiles.NewSecret(f.file)
+	f.set, err = secret.NewSecret(f.file)
 	must.OK(t, err)
 	node, config := coorddtest.Start(t, 1).Node(0), &tls.Config{NextProtos: []string{"h2"}}
 	server := secret.Server{Source: secret.Fixed(f.set), Port: secret.ClientPort, Hosts: []string{"front"}, Gate: new(secret.Gate)}
@@ -74,10 +73,10 @@ func (f *secretFront) relay(conn *tls.Conn, node *embed.Node) {
 }
 
 func (f *secretFront) issue(set *secret.Set, generation string, validFor time.Duration) {
-	old, err := credfiles.Read(f.dir)
+	old, err := secret.ReadFile(f.dir)
 	must.OK(f.t, err)
 	claim := secret.Claim{Kind: secret.KindUser, User: generation, Generation: generation, Expiry: time.Now().Add(validFor)}
-	next, err := old.Renew(credfiles.Order{Claim: claim, Set: set})
+	next, err := old.Renew(secret.FolderOrder{Claim: claim, Set: set})
 	must.OK(f.t, errors.Join(err, next.Write()))
 }
 
@@ -108,7 +107,7 @@ func TestRefusedCredentialsNameTheCause(t *testing.T) {
 		refused("alias", "--tls-san")
 		f.issue(f.set, "1", -time.Hour)
 		refused("front", "expired at 1999")
-		both, err := credfiles.AddSecret(f.file)
+		both, err := secret.AddSecret(f.file)
 		must.OK(t, err)
 		f.issue(both, "1", time.Hour)
 		refused("front", both.IDs()[1]+", which the member lacks")
@@ -193,7 +192,7 @@ func TestRenewalKeepsLocksAndWaiters(t *testing.T) {
 }
 
 func TestOutageNamesExpiredCredentials(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newSecretFront(t)
 		f.issue(f.set, "1", time.Minute)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/batch"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // send sends a call once: in a batch if it can be part of one, and otherwise as a plain call.
@@ -31,7 +31,7 @@ func (c *Client) send(l *limit, e *endpoint, k call, req, resp any) attempt {
 	if a.err == errCut && id != nil && k.write.doubt == nil {
 		k.write.doubt = &CallError{Method: k.method, Endpoint: e.name, Err: errCut}
 	}
-	if a = c.sendAlone(l, e, k, id, req, resp); a.err == nil && k.idempotent && resp.(message).SizeVT() > batch.SmallBytes {
+	if a = c.sendAlone(l, e, k, id, req, resp); a.err == nil && k.idempotent && resp.(message).SizeVT() > protocol.BatchSmallBytes {
 		c.largeReads.note()
 	}
 	return a
@@ -101,7 +101,7 @@ func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID
 	if s == nil || !s.smallAnswers && pairs(req) > 0 {
 		return attempt{err: errNotBatched}
 	}
-	method, _ := batch.MethodOf(k.method)
+	method, _ := protocol.BatchMethodOf(k.method)
 	call := &batchCall{
 		BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id},
 		until:     l.until,
@@ -135,7 +135,7 @@ func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID
 // calls only.
 func (c *Client) batchable(ctx context.Context, k call, req any) bool {
 	o := &c.opts
-	if _, ok := batch.MethodOf(k.method); !ok || k.bare || k.stream != nil || !c.dials || o.noBatches ||
+	if _, ok := protocol.BatchMethodOf(k.method); !ok || k.bare || k.stream != nil || !c.dials || o.noBatches ||
 		len(o.dialOptions) > 0 || o.maxSend < minSendBytes || o.maxReceive != DefaultMaxReceiveBytes {
 		return false
 	}
@@ -162,7 +162,7 @@ const (
 // repeated if its response is too large, but the pairs of a write may be gone by then.
 func small(req any, read bool) bool {
 	m, ok := req.(message)
-	if !ok || m.SizeVT() > batch.SmallBytes {
+	if !ok || m.SizeVT() > protocol.BatchSmallBytes {
 		return false
 	}
 	n := pairs(req)

@@ -21,9 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/slowness"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 // witnessAge is the time for which the sentries of an endpoint share a witness, so that late calls add little load.
@@ -76,14 +75,14 @@ func (c *Client) awaitSilence(ctx context.Context, e *endpoint, s sentry) bool {
 			pause = probeFirst
 		} else if c.findsBetter(ctx, e, s) {
 			// The witness may only mean that a stall of the whole cluster, or of this process, has just ended.
-			if backoff.Sleep(ctx, slowness.ProbeMargin) == nil && s.left(ctx) <= 0 {
+			if clock.Sleep(ctx, protocol.ProbeMargin) == nil && s.left(ctx) <= 0 {
 				return true
 			}
 		} else {
 			wait = pause - time.Since(begin)
 			pause = min(2*pause, checkTimeout)
 		}
-		_ = backoff.Sleep(ctx, wait) // the loop ends with ctx
+		_ = clock.Sleep(ctx, wait) // the loop ends with ctx
 	}
 	return false
 }

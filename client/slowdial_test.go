@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // lateServer is a connection on which nothing can be read before a time.
@@ -49,7 +49,7 @@ func TestConnectsBeyondTheDialTimeout(t *testing.T) {
 					n.at(name).onRange = ranges(new(atomic.Int64), nil)
 				}
 				dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-					if err := backoff.Sleep(ctx, c.dial); err != nil {
+					if err := clock.Sleep(ctx, c.dial); err != nil {
 						return nil, err
 					}
 					conn, err := n.dial(ctx, network, address)
@@ -74,7 +74,7 @@ func TestStatusWaitsForASlowConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, "a")
 		c := n.client([]string{"a"}, client.WithDialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-			if err := backoff.Sleep(ctx, 8*time.Second); err != nil {
+			if err := clock.Sleep(ctx, 8*time.Second); err != nil {
 				return nil, err
 			}
 			return n.dial(ctx, network, address)

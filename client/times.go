@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // RevisionAt returns the revision that was current at t, by the clock of the leader. It has no change from after t,

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/coordd/coordd/internal/base/batch"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 // lingerTime is the time for which the request for a lock stays open after its call has moved.
@@ -112,7 +112,7 @@ func (c *Client) tryAlone(ctx context.Context, e *endpoint, k call, req, resp an
 		return c.try(ctx, e, k, req, resp)
 	}
 	_, patience := c.terms(k, req, failures, 1)
-	if _, kv := batch.MethodOf(k.method); k.stream == nil && !(kv && small(req, true)) {
+	if _, kv := protocol.BatchMethodOf(k.method); k.stream == nil && !(kv && small(req, true)) {
 		patience *= largeFactor
 		if _, limited := ctx.Deadline(); limited { // it ends anyway, and may be too expensive to run twice
 			patience = 0
@@ -257,7 +257,7 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 		lingers = true // the sentry has seen an offer
 	}
 	linger := func() {
-		_ = backoff.Sleep(ctx, lingerTime) // ends early with the request
+		_ = clock.Sleep(ctx, lingerTime) // ends early with the request
 		cancel()
 	}
 	if !lingers || !c.start(linger) {

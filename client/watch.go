@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // WatchOption configures Watch.
@@ -255,7 +255,7 @@ func (w *Watcher) status() (full bool, err error) {
 }
 
 // signal wakes Next.
-func (w *Watcher) signal() { wakeup.Send(w.ready) }
+func (w *Watcher) signal() { clock.Wake(w.ready) }
 
 // request returns the request that creates the watch, starting from next.
 func (w *Watcher) request(id int64) *rpcpb.WatchRequest {

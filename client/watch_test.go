@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"google.golang.org/grpc"
 )
 
@@ -88,7 +88,7 @@ func TestWatchBasics(t *testing.T) {
 // Every watcher gets every event once and in order, and all events of a revision together, whatever
 // fails.
 func TestWatchResumes(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		n, h := watched(t, "a", "b", "c")
 		defer func() {

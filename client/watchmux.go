@@ -15,9 +15,9 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // watchState is the state of a watcher on the current stream.
@@ -177,7 +177,7 @@ func (m *watchMux) run() {
 		}
 		m.c.opts.log.Debug("watch stream ended, resuming", zap.Error(err))
 		// If the client is closed, the next iteration returns.
-		_ = backoff.Sleep(m.c.ctx, m.c.opts.retry.pause(failures, m.c.pool.size()))
+		_ = clock.Sleep(m.c.ctx, m.c.opts.retry.pause(failures, m.c.pool.size()))
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // watchSession is the state of one stream of a watchMux. watchMux.mu guards it.
@@ -70,7 +70,7 @@ func (s *watchSession) stop(cause error) { s.cancel(cause) }
 // push queues a request.
 func (s *watchSession) push(req *rpcpb.WatchRequest) {
 	s.out = append(s.out, req)
-	wakeup.Send(s.wake)
+	clock.Wake(s.wake)
 }
 
 // create requests a watch that is idle.

@@ -18,8 +18,8 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/protocol"
 )
 
 // upstream describes the member behind one stream of a proxy.

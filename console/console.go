@@ -14,8 +14,6 @@ import (
 	"net/http"
 
 	"google.golang.org/grpc"
-
-	"github.com/coordd/coordd/internal/operator/console"
 )
 
 // Handler returns the handler of /console/, and is the value for embed.Config.ConsoleHandler. It calls
@@ -25,5 +23,5 @@ import (
 // Do not pass it the connection of embed.Config.Handlers or of Node.Conn. Those connections are
 // trusted, so every visitor could do everything without a login.
 func Handler(conn grpc.ClientConnInterface, readOnly bool, memoryBytes int64) http.Handler {
-	return console.New(console.Config{Conn: conn, ReadOnly: readOnly, MemoryBytes: memoryBytes})
+	return newHandler(Config{Conn: conn, ReadOnly: readOnly, MemoryBytes: memoryBytes})
 }

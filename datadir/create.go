@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/cluster/restored"
+	"github.com/coordd/coordd/cluster/splitbrain"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/advice"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/wal"
 )

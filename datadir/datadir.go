@@ -8,10 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/nosync"
-	"github.com/coordd/coordd/internal/disk/osfile"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/pkg/advice"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -71,7 +69,7 @@ func (d Dir) Make() error {
 		if _, err := os.Stat(dir); err != nil && !layout.Absent(err) && !errors.Is(err, os.ErrPermission) {
 			return fmt.Errorf("cannot read the data directory: %w; check that path and its disk", err)
 		}
-		if err := makeDir(nosync.OS(d.FS), dir); errors.Is(err, os.ErrPermission) && layout.MayExist(d.Member()) {
+		if err := makeDir(vfs.NoSync(d.FS), dir); errors.Is(err, os.ErrPermission) && layout.MayExist(d.Member()) {
 			return d.notOwner(err)
 		} else if err != nil {
 			return fmt.Errorf("cannot create the data directory: %w; choose another one with --data-dir, or allow this user to write there", err)
@@ -81,7 +79,7 @@ func (d Dir) Make() error {
 		}
 	}
 	// An interrupted start may have created the directories without making them durable.
-	return errors.Join(nosync.OS(d.FS).SyncDir(d.Root), d.fs().SyncDir(d.Root))
+	return errors.Join(vfs.NoSync(d.FS).SyncDir(d.Root), d.fs().SyncDir(d.Root))
 }
 
 // notOwner returns the error for existing files that this user may not use.
@@ -157,7 +155,7 @@ func (d Dir) Lock() (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := osfile.Recover(d.Data()); err != nil {
+	if err := vfs.RecoverReplace(d.Data()); err != nil {
 		return nil, fmt.Errorf("cannot recover from an interrupted replacement of the data file: %w; "+
 			"keep all files, close other programs that use them, and try again", errors.Join(err, lock.Close()))
 	}
@@ -168,7 +166,7 @@ func (d Dir) Lock() (io.Closer, error) {
 // nothing, so the directory may be on a read-only file system.
 func (d Dir) LockToRead() (io.Closer, error) {
 	lock, err := d.locked(vfs.LockToRead(filepath.Join(d.Member(), layout.Lock)))
-	if err != nil || !osfile.Interrupted(d.Data()) {
+	if err != nil || !vfs.ReplaceInterrupted(d.Data()) {
 		return lock, err
 	}
 	// The caller would conclude that the data file is lost.
@@ -210,8 +208,8 @@ func (d Dir) locked(lock io.Closer, err error) (io.Closer, error) {
 
 // Install replaces the data file by another file in the directory Snap, and makes that durable.
 func (d Dir) Install(path string) error {
-	if err := osfile.Replace(path, d.Data()); err != nil {
+	if err := vfs.ReplaceOpenFile(path, d.Data()); err != nil {
 		return fmt.Errorf("cannot install data file %s: %w", path, err)
 	}
-	return nosync.OS(d.FS).SyncDir(d.Snap())
+	return vfs.NoSync(d.FS).SyncDir(d.Snap())
 }

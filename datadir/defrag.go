@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/coordd/coordd/internal/disk/osfile"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Defragment returns free space of the data file of a stopped member to the file system. It returns
 // the size of the file before and after, in bytes.
 func (d Dir) Defragment(ctx context.Context) (before, after int64, err error) {
 	switch _, err := os.Stat(d.Data()); {
-	case osfile.Interrupted(d.Data()):
+	case vfs.ReplaceInterrupted(d.Data()):
 		// Lock puts the file back.
 	case errors.Is(err, os.ErrNotExist):
 		return 0, 0, fmt.Errorf("there is no member in %s: %w", d.Root, err)

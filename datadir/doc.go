@@ -2,7 +2,7 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
-// Package internal/disk/layout lists the files of the directory, and what a restore or a recovery does with each.
+// Package datadir/layout lists the files of the directory, and what a restore or a recovery does with each.
 //
 // # Why a crash leaves no half member
 //

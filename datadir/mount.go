@@ -1,6 +1,6 @@
 package datadir
 
-import "github.com/coordd/coordd/internal/disk/fstab"
+import "github.com/coordd/coordd/datadir/fstab"
 
 // checkMounts returns an error if a directory of the member is on a volume that /etc/fstab lists, but that is not
 // mounted. Without its volume, a member would begin empty, or use an old copy that the volume usually hides.

@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // No member is created, opened or recovered in the place of a disk that is not mounted.
 func TestMissingMount(t *testing.T) {
-	if !testmount.Inside(t) {
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	dir, etc := t.TempDir(), t.TempDir()
@@ -40,9 +40,9 @@ func TestMissingMount(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(etc, "fstab"), []byte(table), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	testmount.Bind(t, disk, mounted, false)
-	testmount.Bind(t, disk, inner, false) // not in the table
-	testmount.Bind(t, etc, "/etc", false)
+	testenv.BindMount(t, disk, mounted, false)
+	testenv.BindMount(t, disk, inner, false) // not in the table
+	testenv.BindMount(t, etc, "/etc", false)
 	for name, refused := range map[string]bool{
 		missing: true, missing + "/coordd": true, dir + "/link/a/b": true,
 		mounted: false, mounted + "/coordd": false, manual + "/coordd": false, plain: false, missing + "2": false,

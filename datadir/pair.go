@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/pkg/advice"
 	"github.com/coordd/coordd/wal"
 )
 

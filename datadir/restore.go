@@ -8,8 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/scratch"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -78,7 +77,7 @@ func (d Dir) createAside(describe func(dir string) (New, error), o Options) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	forget := scratch.Track(temp.Member())
+	forget := vfs.TrackScratch(temp.Member())
 	defer forget()
 	n, err := describe(temp.Member())
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -158,7 +158,7 @@ func TestRestore(t *testing.T) {
 // If the disk fails at any point, there is no member, no server starts, and the next attempt
 // succeeds.
 func TestRestoreCutShort(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	from := source(t)
 	for after := range 40 {
 		plan := new(simfs.Plan)

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/datadir/layout"
 )
 
 // Source returns the Dir from which to read a stopped member. Root may also name the directory of the

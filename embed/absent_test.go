@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // The other members learn why one of them does not take part, first for its full disk, and then for its lost data.
 func TestOthersLearnWhyMemberWaits(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	join := []string{testport.Address(t), testport.Address(t)}
 	var cfgs []*Config

@@ -14,10 +14,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/cluster/ownaddr"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 const (
@@ -61,7 +61,7 @@ func (c *Config) newGuesser() *ownaddr.Guesser {
 			listed = slices.DeleteFunc(members[i].PeerURLs, func(u string) bool { return !c.guessesPeerHost(u) })
 		}
 	}
-	g := &ownaddr.Guesser{Machine: ownaddr.ThisMachine, LookupHost: nettimeout.LookupHost}
+	g := &ownaddr.Guesser{Machine: ownaddr.ThisMachine, LookupHost: dial.LookupHost}
 	g.ClientsOnDefaultRoute = !c.hasSecret() || len(c.Join) == 0
 	for _, address := range listed {
 		if host, _ := hostPort(address); isRemote(address) {
@@ -179,7 +179,7 @@ func (c *Config) awaitAddress(ctx context.Context, g *ownaddr.Guesser, lg *zap.L
 	required := derivesFromWildcard(c.derivedPeerURLs, c.ListenPeerURLs) && hasOthers && !c.hasWAL()
 	limit := firstLookUp
 	if required && len(c.Join) == 0 { // the guess must match Config.InitialCluster at once
-		limit = nettimeout.Longest
+		limit = dial.Longest
 	}
 	const step = "start the network, or set --initial-advertise-peer-urls and --advertise-client-urls"
 	for looks := 0; ; looks++ {
@@ -190,7 +190,7 @@ func (c *Config) awaitAddress(ctx context.Context, g *ownaddr.Guesser, lg *zap.L
 			lg.Warn("this machine has neither a default route nor a single address to advertise; waiting",
 				zap.String("next-step", step))
 		}
-		if err := backoff.Sleep(ctx, addressLook); err != nil {
+		if err := clock.Sleep(ctx, addressLook); err != nil {
 			return "", fmt.Errorf("embed: this machine has no address to advertise: %s: %w", step, err)
 		}
 	}

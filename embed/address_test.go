@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // Members have names with unusual characters, and peer URLs with IPv4, IPv6 and sockets. One after the other
 // moves to a new address, while the others work. Then all restart.
 func TestMembersMove(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	names := []string{"größe 1", "a/b:c", `"'$%s\`}
 	sockets := t.TempDir()
 	place := func(c *Config, kind int) {

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // adjust replaces empty values by the defaults, and values out of range by those with the nearest effect.

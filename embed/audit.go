@@ -8,14 +8,14 @@ import (
 
 	"gopkg.in/natefinch/lumberjack.v2"
 
-	"github.com/coordd/coordd/server/audit"
+	"github.com/coordd/coordd/server/rpc"
 )
 
 // open opens the audit log, or returns nil if it is disabled. Calls do not wait for the file: lines that
 // it does not accept in time are dropped, and a line with their number replaces them. The returned
 // function writes the remaining lines and closes the file. A goroutine that removes old files stays
 // behind.
-func (o AuditOptions) open() (*audit.Log, func() error, error) {
+func (o AuditOptions) open() (*rpc.AuditLog, func() error, error) {
 	if o.Path == "" {
 		return nil, func() error { return nil }, nil
 	}
@@ -33,7 +33,7 @@ func (o AuditOptions) open() (*audit.Log, func() error, error) {
 		MaxAge:     int(o.MaxAge),
 	}
 	buffer := newLogBuffer(file, func(dropped int) []byte {
-		return fmt.Appendf(nil, `{"time":%q,"dropped":%d}`+"\n", time.Now().UTC().Format(audit.TimeFormat), dropped)
+		return fmt.Appendf(nil, `{"time":%q,"dropped":%d}`+"\n", time.Now().UTC().Format(rpc.AuditTimeFormat), dropped)
 	})
 	closeAll := func() error {
 		if err := buffer.Close(); err != nil {
@@ -41,7 +41,7 @@ func (o AuditOptions) open() (*audit.Log, func() error, error) {
 		}
 		return file.Close()
 	}
-	return audit.New(audit.Options{Out: buffer, Reads: uint64(o.Reads), Writes: uint64(o.Writes)}), closeAll, nil
+	return rpc.NewAuditLog(rpc.AuditOptions{Out: buffer, Reads: uint64(o.Reads), Writes: uint64(o.Writes)}), closeAll, nil
 }
 
 // openAudit opens the audit log, which is closed together with the log.

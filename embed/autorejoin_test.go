@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testlayout"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/secret"
 )
 
 // An embedded member with a secret and a separate WAL rejoins within Start, unless that is turned off.
 func TestAutoRejoinWithinStart(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	cfgs := secretMembers(t, 3, secret.New())
 	cfg := cfgs[2]

@@ -17,9 +17,8 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
-	"github.com/coordd/coordd/internal/test/testprog"
 )
 
 // dirWithBackup returns a directory that has a file with the name of a scheduled snapshot.
@@ -69,7 +68,7 @@ func TestProgramWaitsBesideABackup(t *testing.T) {
 
 // Only one member has a backup. The other one names it, and goes on when it is gone.
 func TestDiscoveredMembersWaitBesideABackup(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := NewTestConfig(t.TempDir())
 	c.ListenClientURLs = []string{"http://127.0.0.1:0"}
@@ -95,12 +94,12 @@ func TestDiscoveredMembersWaitBesideABackup(t *testing.T) {
 }
 
 func TestTakeoverBesideABackup(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	peer := "http://" + testport.Address(t)
 	endpoint := "http://" + testport.Address(t)
-	etcd := exec.CommandContext(t.Context(), testprog.Etcd(t, "3.6", "etcd"),
+	etcd := exec.CommandContext(t.Context(), testenv.Etcd(t, "3.6", "etcd"),
 		"--name", "m1", "--data-dir", dir, "--initial-cluster", "m1="+peer,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 		"--listen-client-urls", endpoint, "--advertise-client-urls", endpoint)

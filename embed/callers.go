@@ -5,15 +5,14 @@ import (
 	"crypto/x509"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/certexpiry"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/secret"
 )
 
 // callerObserver notes the certificates of clients. It is a transport.Issuer, because a listener shows each open
 // connection to its issuer every few seconds. It leaves all decisions to the issuer of the secret.
 type callerObserver struct {
-	callers *certexpiry.Callers
+	callers *transport.CallerCerts
 	secret  transport.Issuer // nil without a secret
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // releaseTimeout is the time that the functions of Lead and WithLock have to return when the node closes.
@@ -119,7 +119,7 @@ func (n *Node) retry(ctx context.Context, call func() error) error {
 		if err == nil || ctx.Err() == nil && !mayPass {
 			return err
 		}
-		if cause := backoff.Sleep(ctx, n.cfg.Heartbeat); cause != nil {
+		if cause := clock.Sleep(ctx, n.cfg.Heartbeat); cause != nil {
 			return fmt.Errorf("%w: check that a majority of the other members runs (%v)", cause, err)
 		}
 	}

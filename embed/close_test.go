@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // mute is a client connection that stops reading when silent is closed. The client then does not
@@ -133,7 +133,7 @@ func say(t *testing.T, url, text string) {
 // Close must return although clients are connected that do not respond any more. Some have open
 // streams with unread messages, and others have sent only a part of their first message.
 func TestCloseWithSilentClients(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	cfg := NewTestConfig(t.TempDir())
 	cfg.ListenClientURLs, cfg.ListenPeerURLs = []string{"http://127.0.0.1:0"}, []string{"http://127.0.0.1:0"}

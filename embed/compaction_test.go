@@ -4,20 +4,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/server/retention"
+	"github.com/coordd/coordd/server/space"
 )
 
 func TestAutoCompactionPolicy(t *testing.T) {
 	for _, tc := range []struct {
 		mode, retention string
-		want            retention.Policy
+		want            space.Retention
 	}{
-		{"periodic", "0", retention.Policy{}},
-		{"periodic", "0s", retention.Policy{}},
-		{"periodic", "5", retention.Policy{Period: 5 * time.Hour}},
-		{"periodic", "90s", retention.Policy{Period: 90 * time.Second}},
-		{"revision", "0", retention.Policy{}},
-		{"revision", "1000", retention.Policy{Revisions: 1000}},
+		{"periodic", "0", space.Retention{}},
+		{"periodic", "0s", space.Retention{}},
+		{"periodic", "5", space.Retention{Period: 5 * time.Hour}},
+		{"periodic", "90s", space.Retention{Period: 90 * time.Second}},
+		{"revision", "0", space.Retention{}},
+		{"revision", "1000", space.Retention{Revisions: 1000}},
 	} {
 		c := NewConfig()
 		c.AutoCompactionMode, c.AutoCompactionRetention = tc.mode, tc.retention

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/pkg/trace"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/protocol"
 )
 
 // Config is the configuration of a node. Create one with [NewConfig], or with [Load] from flags,
@@ -240,8 +240,8 @@ type Config struct {
 	// otherwise 0. Advice then names the commands for containers.
 	ContainerPID int
 
-	workDir workdir.Dir // where relative paths begin, see paths.go; zero = the working directory at Start
-	realDir string      // Dir without symbolic links, as it was at Start
+	workDir userfile.WorkDir // where relative paths begin, see paths.go; zero = the working directory at Start
+	realDir string           // Dir without symbolic links, as it was at Start
 
 	unused []unusedInput // what Load has ignored about backups
 
@@ -294,7 +294,7 @@ func (o TLSOptions) used() bool {
 	return o.CertFile != "" || o.TrustedCAFile != "" || o.Auto
 }
 
-// AuditOptions describe the audit log, which has a line for each call. Package server/audit describes
+// AuditOptions describe the audit log, which has a line for each call. Package server/rpc describes
 // its format.
 type AuditOptions struct {
 	Path       string // file; "" disables the log

@@ -20,8 +20,8 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/secret"
 )
 
 // visitor calls one address with one kind of credentials. It trusts every server, so that only the
@@ -167,7 +167,7 @@ func guardedNode(t *testing.T, secrets []byte) *Node {
 }
 
 func TestCredentialsOnEachPort(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	removed, own, foreign := secret.New(), secret.New(), secret.New()
 	n := guardedNode(t, slices.Concat(removed, own))
@@ -240,7 +240,7 @@ func tryFounder(t *testing.T, founder *Config, cert *tls.Certificate, isMember b
 }
 
 func TestOpenStreamsEndWithTheirCredentials(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, how := range []string{"revoked", "revoked without authentication", "secret removed", "expired"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()

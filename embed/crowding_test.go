@@ -16,12 +16,12 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // A user leaks connections with watches. Another one at the same address still gets in, and nobody loses a watch.
 func TestLeakedConnections(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	core, logs := observer.New(zap.WarnLevel)
 	cfg := NewTestConfig(t.TempDir())
 	cfg.Logger, cfg.ListenClientURLs = zap.New(core), []string{"http://127.0.0.1:0"}
@@ -40,7 +40,7 @@ func TestLeakedConnections(t *testing.T) {
 	_, err := users.Enable(ctx)
 	wantNoError(t, err, "enable authentication")
 	as := func(name string) context.Context {
-		resp, err := services.NewAuthClient(dial(t, n)).Authenticate(ctx, &rpcpb.AuthenticateRequest{Name: name, Password: "pw"})
+		resp, err := services.NewAuthClient(embedDial(t, n)).Authenticate(ctx, &rpcpb.AuthenticateRequest{Name: name, Password: "pw"})
 		wantNoError(t, err, "log in")
 		return metadata.AppendToOutgoingContext(ctx, "token", resp.GetToken())
 	}

@@ -12,10 +12,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/cluster/ownaddr"
+	"github.com/coordd/coordd/cluster/restored"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/forming/ownurls"
-	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -48,7 +48,7 @@ func (c *Config) discover(ctx context.Context, lg *zap.Logger) (err error) {
 		return nil
 	}
 	if !c.discovers() {
-		c.AdvertisePeerURLs, err = ownurls.Respell(ctx, net.DefaultResolver, c.Name, c.InitialCluster,
+		c.AdvertisePeerURLs, err = ownaddr.Respell(ctx, net.DefaultResolver, c.Name, c.InitialCluster,
 			c.AdvertisePeerURLs)
 		return err
 	}

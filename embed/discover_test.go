@@ -16,9 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/client/discovery"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/cluster/restored"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -210,6 +209,6 @@ func TestRejoiningMemberDoesNotRegister(t *testing.T) {
 		Self:     []string{"http://m2:2380"},
 	}
 	must.OK(t, os.MkdirAll(c.memberDir(), 0o700))
-	must.OK(t, statefile.Write(vfs.OS(), filepath.Join(c.memberDir(), layout.Seed), restored.Seed{Rejoin: record}))
+	must.OK(t, vfs.WriteState(vfs.OS(), filepath.Join(c.memberDir(), layout.Seed), restored.Seed{Rejoin: record}))
 	must.OK(t, c.resolved().discover(testContext(t), zap.NewNop()))
 }

@@ -1,10 +1,10 @@
 // Package embed runs a member of coordd inside a Go program. The command coordd uses it, and so can tests and services
 // that need a coordination store of their own.
 //
-//	cfg := embed.NewConfig()
+//	cfg := NewConfig()
 //	cfg.Dir = dir
 //	cfg.AutoCompactionRetention = "1h" // or old versions fill the quota
-//	node, err := embed.Start(ctx, cfg)
+//	node, err := Start(ctx, cfg)
 //	if err != nil {
 //		return err
 //	}

@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/certexpiry"
-	"github.com/coordd/coordd/internal/secret/credfiles"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/secret"
 )
 
 // certificateUse is the reason why connections depend on a certificate, and the label of the metric.
@@ -90,12 +90,12 @@ func (s security) certificates(now time.Time) certificateSet {
 		default:
 			sent := s.readFile(s.clientFiles.CertFile)
 			set = append(set, certificate{Certificate: own, use: useClients, file: sent.name})
-			cas := certexpiry.Served(own, sent.certs, slices.Concat(clientCAs.certs, peerCAs.certs))
+			cas := transport.ServedCerts(own, sent.certs, slices.Concat(clientCAs.certs, peerCAs.certs))
 			set.addCAs(cas, clientCAs, peerCAs, sent)
 		}
 	}
 	for _, f := range []certificateFile{clientCAs, peerCAs} {
-		if last := certexpiry.Last(f.certs); last != nil {
+		if last := transport.LastCert(f.certs); last != nil {
 			set.addCAs([]*x509.Certificate{last}, f)
 		}
 	}
@@ -118,7 +118,7 @@ func (s security) addPeerCertificates(set *certificateSet, trusted certificateFi
 	add := func(own *x509.Certificate, use certificateUse, file string) {
 		sent := s.readFile(file)
 		*set = append(*set, certificate{Certificate: own, use: use, file: file})
-		set.addCAs(certexpiry.Verified(own, sent.certs, trusted.certs), trusted, sent)
+		set.addCAs(transport.VerifiedCerts(own, sent.certs, trusted.certs), trusted, sent)
 	}
 	var served *x509.Certificate
 	if s.peers != nil {
@@ -135,7 +135,7 @@ func (s security) addPeerCertificates(set *certificateSet, trusted certificateFi
 // readFile returns the certificates in a file. It omits what it cannot read, which the next connection reports.
 func (s security) readFile(name string) certificateFile {
 	content, _ := s.files.Read(name)
-	return certificateFile{name, credfiles.Certificates(content)}
+	return certificateFile{name, secret.Certificates(content)}
 }
 
 // registerExpiry registers the metrics with the expiry of certificates and credentials.
@@ -179,7 +179,7 @@ func (c *certificateCollector) Collect(to chan<- prometheus.Metric) {
 // certificates, so operators may notice an expired one only at the next restart.
 func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
 	for _, c := range s.certificates(now) {
-		if c.NotAfter.Sub(now) >= certexpiry.Notice {
+		if c.NotAfter.Sub(now) >= transport.ExpiryNotice {
 			continue
 		}
 		text := "a certificate expires soon or has expired: replace its file"

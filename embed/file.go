@@ -20,10 +20,9 @@ import (
 	yamlv2 "go.yaml.in/yaml/v2"
 	"sigs.k8s.io/yaml"
 
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/base/userfile"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/spelling"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // These are reasons for an [unusedInput].
@@ -93,7 +92,7 @@ func (l *loader) readFile(vars []variable) error {
 	l.remarks.add(inform("--"+configFile,
 		"loaded configuration from a file, other configuration command line flags and environment variables will be ignored if provided",
 		zap.String("path", l.file)))
-	if err := l.decode(usertext.Decode(data)); err != nil {
+	if err := l.decode(userfile.DecodeText(data)); err != nil {
 		return fmt.Errorf("configuration file %s: %w", l.file, err)
 	}
 	return nil

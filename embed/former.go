@@ -9,8 +9,6 @@ import (
 	"strconv"
 
 	"go.uber.org/zap"
-
-	"github.com/coordd/coordd/pkg/featuregate"
 )
 
 // formerFlag is a flag of an earlier etcd. Its key in the file equals its name.
@@ -83,7 +81,7 @@ func renamedFlag(name string, s *setting) formerFlag {
 }
 
 // gateFlag returns a flag that switches a feature.
-func gateFlag(name string, f featuregate.Feature) formerFlag {
+func gateFlag(name string, f feature) formerFlag {
 	successor := fmt.Sprintf("--feature-gates=%s=true|false", f)
 	return formerFlag{name, kindBool, successor, func(l *loader, text string) error {
 		var on bool

@@ -17,12 +17,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/server"
+	"github.com/coordd/coordd/server/gateway"
 	"github.com/coordd/coordd/server/httpapi"
-	"github.com/coordd/coordd/server/httpapi/gateway"
 	"github.com/coordd/coordd/server/rpc"
 )
 
@@ -129,7 +128,7 @@ func (c *Config) pages(lg *zap.Logger) httpapi.Config {
 	return httpapi.Config{
 		Versions: httpapi.Versions{Server: APIVersion, Storage: server.StorageVersion, Coordd: Version},
 		Gatherer: c.Gatherer,
-		Access:   web.Access{Origins: c.CORS, Hosts: c.HostWhitelist, Names: c.clientHosts()},
+		Access:   gateway.Access{Origins: c.CORS, Hosts: c.HostWhitelist, Names: c.clientHosts()},
 		Logger:   lg,
 	}
 }

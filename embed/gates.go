@@ -6,43 +6,41 @@ import (
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/coordd/coordd/pkg/featuregate"
 )
 
 // The feature gates that have an effect.
 const (
-	leaseCheckpoint featuregate.Feature = "LeaseCheckpoint"
-	priorityRequest featuregate.Feature = "PriorityRequest"
-	writeRetry      featuregate.Feature = "WriteRetry"
-	directSockets   featuregate.Feature = "DirectSockets" // see transport.WithPlainSockets
+	leaseCheckpoint feature = "LeaseCheckpoint"
+	priorityRequest feature = "PriorityRequest"
+	writeRetry      feature = "WriteRetry"
+	directSockets   feature = "DirectSockets" // see transport.WithPlainSockets
 
-	compactHashCheck    featuregate.Feature = "CompactHashCheck"
-	initialCorruptCheck featuregate.Feature = "InitialCorruptCheck"
+	compactHashCheck    feature = "CompactHashCheck"
+	initialCorruptCheck feature = "InitialCorruptCheck"
 
 	// leaseCheckpointPersist is a gate of etcd. In coordd, leaseCheckpoint includes the feature.
-	leaseCheckpointPersist featuregate.Feature = "LeaseCheckpointPersist"
+	leaseCheckpointPersist feature = "LeaseCheckpointPersist"
 )
 
 // featureTable contains the gates of coordd, and those of etcd so that its command lines work.
-var featureTable = map[featuregate.Feature]featuregate.Spec{
-	leaseCheckpoint: {Stage: featuregate.Beta, Default: true},
-	priorityRequest: {Stage: featuregate.Alpha},
-	writeRetry:      {Stage: featuregate.Beta, Default: true},
-	directSockets:   {Stage: featuregate.Beta, Default: true},
+var featureTable = map[feature]featureSpec{
+	leaseCheckpoint: {Stage: stageBeta, Default: true},
+	priorityRequest: {Stage: stageAlpha},
+	writeRetry:      {Stage: stageBeta, Default: true},
+	directSockets:   {Stage: stageBeta, Default: true},
 
-	compactHashCheck:    {Stage: featuregate.Beta, Default: true},
-	initialCorruptCheck: {Stage: featuregate.Alpha},
+	compactHashCheck:    {Stage: stageBeta, Default: true},
+	initialCorruptCheck: {Stage: stageAlpha},
 
-	leaseCheckpointPersist:         {Stage: featuregate.Beta, Default: true},
-	"StopGRPCServiceOnDefrag":      {Stage: featuregate.Alpha},
-	"TxnModeWriteWithSharedBuffer": {Stage: featuregate.Beta, Default: true},
-	"SetMemberLocalAddr":           {Stage: featuregate.Alpha},
-	"FastLeaseKeepAlive":           {Stage: featuregate.Beta, Default: true},
+	leaseCheckpointPersist:         {Stage: stageBeta, Default: true},
+	"StopGRPCServiceOnDefrag":      {Stage: stageAlpha},
+	"TxnModeWriteWithSharedBuffer": {Stage: stageBeta, Default: true},
+	"SetMemberLocalAddr":           {Stage: stageAlpha},
+	"FastLeaseKeepAlive":           {Stage: stageBeta, Default: true},
 }
 
 // effective are the gates that have an effect, in the order of the help text.
-var effective = []featuregate.Feature{
+var effective = []feature{
 	leaseCheckpoint,
 	priorityRequest,
 	writeRetry,
@@ -61,12 +59,12 @@ func gateNames() string {
 }
 
 // idleGates returns the gates that settings change from their default without an effect.
-func idleGates(settings string) []featuregate.Feature {
+func idleGates(settings string) []feature {
 	g, err := parseGates(settings)
 	if err != nil {
 		return nil // Validate reports it
 	}
-	var idle []featuregate.Feature
+	var idle []feature
 	for _, s := range g.List() {
 		if s.Enabled != s.Default && s.Feature != leaseCheckpointPersist && !slices.Contains(effective, s.Feature) {
 			idle = append(idle, s.Feature)
@@ -88,8 +86,8 @@ func gates(p *string) *value {
 	return v
 }
 
-func parseGates(s string) (*featuregate.Gates, error) {
-	g, err := featuregate.New(featureTable)
+func parseGates(s string) (*featureGates, error) {
+	g, err := newFeatureGates(featureTable)
 	if err != nil {
 		return nil, err
 	}
@@ -97,13 +95,13 @@ func parseGates(s string) (*featuregate.Gates, error) {
 }
 
 // namesGate reports whether settings set a feature to the given state by its name.
-func namesGate(settings string, f featuregate.Feature, on bool) bool {
+func namesGate(settings string, f feature, on bool) bool {
 	g, err := parseGates(settings)
 	return err == nil && slices.Contains(split(g.String()), fmt.Sprintf("%s=%t", f, on))
 }
 
 // enabled reports whether a feature is on. The configuration must be valid.
-func (c *Config) enabled(f featuregate.Feature) bool {
+func (c *Config) enabled(f feature) bool {
 	g, err := parseGates(c.FeatureGates)
 	return err == nil && g.Enabled(f)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/coordd/coordd/pkg/featuregate"
 	"github.com/coordd/coordd/server"
 )
 
@@ -29,7 +28,7 @@ func TestGatesSwitch(t *testing.T) {
 
 func TestIdleGates(t *testing.T) {
 	got := idleGates("StopGRPCServiceOnDefrag=true,FastLeaseKeepAlive=true,SetMemberLocalAddr=true,LeaseCheckpoint=true")
-	if want := []featuregate.Feature{"SetMemberLocalAddr", "StopGRPCServiceOnDefrag"}; !slices.Equal(got, want) {
+	if want := []feature{"SetMemberLocalAddr", "StopGRPCServiceOnDefrag"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

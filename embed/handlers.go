@@ -12,13 +12,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/web"
-	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 // checkHandlers returns an error if the path of a handler is invalid, or if the member needs it.
 func (c *Config) checkHandlers() error {
-	own := web.MemberPaths{Profiles: c.Pprof}
+	own := gateway.MemberPaths{Profiles: c.Pprof}
 	if c.EnableGateway {
 		own.API = gateway.Serves
 	}

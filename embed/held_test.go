@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )

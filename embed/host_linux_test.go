@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // hostExceptions are all that the supported packages add to the state of a program, by the text with which
@@ -58,7 +58,7 @@ func hostStages(t *testing.T, tag string) map[string][]string {
 // A program that imports all supported packages and runs a member shares the same state as one that imports only gRPC
 // and Prometheus' client.
 func TestHostProgramIsUnchanged(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	alone, with := hostStages(t, "alone"), hostStages(t, "coordd")
 	if s := alone["spoiled"]; len(s) == 0 || strings.Contains(strings.Join(s, "\n"), ": false") {
@@ -91,7 +91,7 @@ func TestHostProgramIsUnchanged(t *testing.T) {
 }
 
 func TestImportsOfHostProgram(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	all := output(t, "go", "list", "-deps", "-tags=coordd", "./testdata/host")
 	for _, supported := range output(t, "go", "list", "../api/...", "../client/...", ".", "./coorddtest", "./offsite",

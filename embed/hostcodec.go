@@ -119,7 +119,7 @@ func (*codedMessage) ProtoMessage() {}
 // WithCodecs returns a registrar for the server that Config.Services gets. The codecs that the program has registered
 // with gRPC apply to all methods of the services that are registered through it:
 //
-//	pb.RegisterMyServer(embed.WithCodecs(server), impl)
+//	pb.RegisterMyServer(WithCodecs(server), impl)
 //
 // Without it, they apply only to streams, because gRPC decodes a unary request before it calls any interceptor. A
 // unary call that asks for a registered codec then fails.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // putInSetup makes the functions of Handlers and Services write without a deadline, and returns their results.
@@ -41,7 +41,7 @@ func TestSetupUsesTheStore(t *testing.T) {
 }
 
 func TestSetupWithoutQuorumEndsWithTheContext(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		cfg := memberConfig(t, NewNetwork(), t.TempDir(), 0)
 		results := putInSetup(t, cfg)

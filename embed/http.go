@@ -10,8 +10,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
-	"github.com/coordd/coordd/internal/base/connshare"
-	"github.com/coordd/coordd/internal/base/web"
+	"github.com/coordd/coordd/server/gateway"
 	"github.com/coordd/coordd/server/rpc"
 )
 
@@ -36,7 +35,7 @@ func newHTTPServer(h http.Handler, errorLog *log.Logger) *http.Server {
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          errorLog,
 		BaseContext: func(ln net.Listener) context.Context {
-			return web.ListenerContext(context.Background(), ln)
+			return gateway.ListenerContext(context.Background(), ln)
 		},
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return peer.NewContext(ctx, rpc.HTTPPeer(c))
@@ -48,7 +47,7 @@ func newHTTPServer(h http.Handler, errorLog *log.Logger) *http.Server {
 // another one, the response tells the client not to use it again.
 func countRequests(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if conn := connshare.FromContext(r.Context()); conn.Enter(false) == nil { // otherwise it is closed
+		if conn := rpc.SharedConnFrom(r.Context()); conn.Enter(false) == nil { // otherwise it is closed
 			defer conn.Leave(false)
 			if conn.Leaving() {
 				w.Header().Set("Connection", "close")

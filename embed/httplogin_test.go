@@ -17,7 +17,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // secureWeb starts a member at which the user worker may use the prefix "job". It returns the URL,
@@ -103,7 +103,7 @@ func watchBySocket(t *testing.T, url string, web *http.Client) {
 
 // Those tests derive ids, and use TLS, a secret, passwords, tokens and a WebSocket.
 func TestStrictFIPSMode(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^(TestLoginsOverHTTP|TestSecretInMemory)$", "-test.v")
 	cmd.Env = append(os.Environ(), "GODEBUG=fips140=only")
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {

@@ -26,10 +26,10 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/server/rpc"
 )
 
 // lateConn is the connection of a client that can be made to learn of the member's bytes only after its next write.
@@ -116,7 +116,7 @@ func dialLate(t *testing.T, address string, creds credentials.TransportCredentia
 
 // A write that crosses the end of an idle connection succeeds, and runs once.
 func TestClosingIdleConnectionFailsNoCall(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for scheme, creds := range map[string]credentials.TransportCredentials{
 		"http": insecure.NewCredentials(), "https": credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}),
 	} {
@@ -144,7 +144,7 @@ func TestClosingIdleConnectionFailsNoCall(t *testing.T) {
 
 // A call for a lock that crosses the GOAWAY is served, unless its session would belong to the connection.
 func TestClosingIdleConnectionServesLocks(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	n, address := startWithShares(t, "http")
 	lease := must.Get(n.Client().Grant(testContext(t), 600))(t).ID
 	hold := func(ctx context.Context, cc *grpc.ClientConn, name []byte, lease int64) error {
@@ -198,7 +198,7 @@ func TestClosingIdleConnectionServesLocks(t *testing.T) {
 // trackedListener puts its connections into a table, as the client listeners of a node do.
 type trackedListener struct {
 	net.Listener
-	shares *connshare.Table
+	shares *rpc.ConnTable
 }
 
 func (l trackedListener) Accept() (net.Conn, error) {
@@ -216,7 +216,7 @@ func TestClosingIdleHTTPConnection(t *testing.T) {
 		300 * time.Millisecond: true, 999 * time.Millisecond: true, time.Second: false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			cfg, network, shares := NewConfig(), NewNetwork(), connshare.New(10, 1000, zap.NewNop())
+			cfg, network, shares := NewConfig(), NewNetwork(), rpc.NewConnTable(10, 1000, zap.NewNop())
 			must.OK(t, cfg.defaultMetrics())
 			ln := trackedListener{must.Get(network.Listen("member:1"))(t), shares}
 			ls := &listeners{clients: []listener{{Listener: ln, traffic: "grpc+http"}}}

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/cluster/ownaddr"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 )

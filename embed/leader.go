@@ -7,16 +7,16 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 // leaders records the current leader of the cluster.
 type leaders struct {
 	mu     sync.Mutex // guards the fields below
 	leader uint64
-	change wakeup.Signal
+	change clock.Signal
 }
 
 // set records a leader.

@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/server/rpc"
 )
 
 // listener is a bound address and the traffic that it serves.
@@ -29,7 +29,7 @@ type listeners struct {
 	peer    []listener
 	clients []listener
 	metrics []listener
-	shares  *connshare.Table // has the connections of clients; nil without a limit
+	shares  *rpc.ConnTable // has the connections of clients; nil without a limit
 }
 
 // limits are the connection limits of a node. Many clients must leave file descriptors for the
@@ -37,7 +37,7 @@ type listeners struct {
 // limit.
 type limits struct {
 	clients, peers, metrics *transport.Limit
-	shares                  *connshare.Table // divides clients
+	shares                  *rpc.ConnTable // divides clients
 }
 
 // openFilesLimit is replaced by tests.
@@ -51,7 +51,7 @@ func newLimits(files uint64, lg *zap.Logger) limits {
 	clients := max(int(min(files, 1<<20))-kept, 1)
 	return limits{
 		transport.NewLimit(clients), transport.NewLimit(max(kept/2, 1)), transport.NewLimit(max(kept/8, 1)),
-		connshare.New(clients, int(min(files, 1<<30)), lg),
+		rpc.NewConnTable(clients, int(min(files, 1<<30)), lg),
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/pkg/spelling"
+	"github.com/coordd/coordd/secret"
 )
 
 // envPrefixes are the prefixes of environment variables that set flags.

@@ -12,13 +12,13 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // A planned stop releases no lock of a client. The holders follow their keys at another member until the TTL is over.
 func TestStopKeepsLocks(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		const ttl = 20
 		g := testnode.StartGroup(t, 3, func(*embed.Config) {})

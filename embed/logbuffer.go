@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -66,7 +66,7 @@ func (b *logBuffer) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (b *logBuffer) notify() { wakeup.Send(b.wake) }
+func (b *logBuffer) notify() { clock.Wake(b.wake) }
 
 // Sync waits until the lines in the buffer have been written, but no longer than logFlushTime.
 func (b *logBuffer) Sync() error {

@@ -6,7 +6,7 @@ import (
 	"go.uber.org/zap/buffer"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // printableEncoder is the encoder of the log format console. zap's own copies the message as it is, and escapes only

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"gopkg.in/natefinch/lumberjack.v2"
 
-	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // check returns an error if NewLogger does not support the options. It opens nothing.
@@ -154,7 +154,7 @@ func (o LogOptions) open(
 }
 
 func (o LogOptions) openFile(name string) (io.WriteCloser, error) {
-	name = workdir.Current().Abs(strings.TrimPrefix(name, "file://"))
+	name = userfile.CurrentWorkDir().Abs(strings.TrimPrefix(name, "file://"))
 	f, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("log file: %w: check --log-outputs", err)

@@ -12,13 +12,13 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/member"
 )
 
 func TestEachMemberLogsChangesOfMembers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.InfoLevel)
 		g := testnode.StartGroup(t, 3, func(cfg *embed.Config) {

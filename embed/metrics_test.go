@@ -43,7 +43,7 @@ func TestSharedRegistry(t *testing.T) {
 		if !programFirst {
 			names = registerOwnServer(t, registry)
 		}
-		must.Get(services.NewKVClient(dial(t, n)).Put(testContext(t), &rpcpb.PutRequest{Key: []byte("k")}))(t)
+		must.Get(services.NewKVClient(embedDial(t, n)).Put(testContext(t), &rpcpb.PutRequest{Key: []byte("k")}))(t)
 		want := []string{
 			"\netcd_server_has_leader 1\n",
 			`coordd_grpc_server_started_total{grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`,

@@ -7,8 +7,8 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // mistakes returns all mistakes. a is the member's archive, or nil.

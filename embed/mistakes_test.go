@@ -11,7 +11,7 @@ import (
 	"filippo.io/age"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/backup/archive/remote"
+	"github.com/coordd/coordd/archive/remote"
 )
 
 // wantMistakes loads each text, and compares its only mistake with the wanted words, where "" stands for none. KEY1

@@ -7,7 +7,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/coordd/coordd/internal/base/memnet"
+	"github.com/coordd/coordd/pkg/transport"
 )
 
 // pipeBytes is the size of the buffer for each direction of a connection from Node.Dialer.
@@ -15,13 +15,13 @@ const pipeBytes = 256 << 10
 
 // Network is an in-memory network between the nodes of a program. It needs no sockets:
 //
-//	network := embed.NewNetwork()
+//	network := NewNetwork()
 //	ln, err := network.Listen("m1:2380")
 //	cfg.PeerListeners, cfg.PeerDialer = []net.Listener{ln}, network.Dial
 //	cfg.AdvertisePeerURLs = []string{"http://m1:2380"}
 //
 // Any goroutine may call its methods.
-type Network struct{ memory memnet.Network }
+type Network struct{ memory transport.MemoryNetwork }
 
 // NewNetwork returns a network without listeners.
 func NewNetwork() *Network { return new(Network) }

@@ -14,10 +14,9 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed/inproc"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/server"
-	"github.com/coordd/coordd/server/audit"
 	"github.com/coordd/coordd/server/rpc"
 )
 
@@ -54,7 +53,7 @@ type Node struct {
 	cfg   *Config
 	typed *Config // cfg with the paths as the user has written them
 	lg    *zap.Logger
-	audit *audit.Log // nil if disabled
+	audit *rpc.AuditLog // nil if disabled
 	// closeLog closes audit, and lg if the node has made it.
 	closeLog func() error
 
@@ -193,7 +192,7 @@ func (n *Node) Dialer() func(ctx context.Context, address string) (net.Conn, err
 		case <-n.done:
 			return nil, errClosed
 		default:
-			wakeup.Send(n.dialed)
+			clock.Wake(n.dialed)
 			return n.memory.DialContext(ctx)
 		}
 	}

@@ -29,7 +29,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -63,8 +63,8 @@ func ready(t *testing.T, n *Node) *Node {
 	return n
 }
 
-// dial returns an in-memory gRPC connection to a node.
-func dial(t *testing.T, n *Node) *grpc.ClientConn {
+// embedDial returns an in-memory gRPC connection to a node.
+func embedDial(t *testing.T, n *Node) *grpc.ClientConn {
 	t.Helper()
 	cc, err := grpc.NewClient("passthrough:///node", grpc.WithContextDialer(n.Dialer()), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -103,7 +103,7 @@ func TestNodeWithoutSockets(t *testing.T) {
 // A gRPC client that is connected in memory must be able to make unary and streaming calls.
 func TestDialer(t *testing.T) {
 	n := start(t, NewTestConfig(t.TempDir()))
-	cc := dial(t, n) // before the node is ready
+	cc := embedDial(t, n) // before the node is ready
 	ctx := testContext(t)
 	w, err := services.NewWatchClient(cc).Watch(ctx, grpc.WaitForReady(true))
 	if err != nil {
@@ -193,7 +193,7 @@ func TestThreeNodesInOneProcess(t *testing.T) {
 }
 
 func TestRestart(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	network, dir := NewNetwork(), t.TempDir()
 	for i := range 3 {
@@ -338,7 +338,7 @@ func get(t *testing.T, url string) (int, string) {
 }
 
 func TestListeners(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, gates := range []string{"", "DirectSockets=false"} {
 		t.Run(gates, func(t *testing.T) { testListeners(t, gates) })
 	}
@@ -380,7 +380,7 @@ func testListeners(t *testing.T, gates string) {
 	if code, _ := get(t, monitor+"/version"); code != 404 {
 		t.Errorf("the metrics listener has /version: %d", code)
 	}
-	health, err := healthpb.NewHealthClient(dial(t, n)).Check(testContext(t), &healthpb.HealthCheckRequest{})
+	health, err := healthpb.NewHealthClient(embedDial(t, n)).Check(testContext(t), &healthpb.HealthCheckRequest{})
 	if err != nil || health.Status != healthpb.HealthCheckResponse_SERVING {
 		t.Errorf("%v %v", health, err)
 	}

@@ -11,13 +11,13 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // openLog returns the logger of a node, and the function that closes it. Relative paths begin in dir.
 //
 // If a file cannot be opened, the log goes to the standard error.
-func (c *Config) openLog(dir workdir.Dir) (*zap.Logger, func() error) {
+func (c *Config) openLog(dir userfile.WorkDir) (*zap.Logger, func() error) {
 	if c.Logger != nil {
 		return c.Logger, func() error { return nil }
 	}
@@ -31,7 +31,7 @@ func (c *Config) openLog(dir workdir.Dir) (*zap.Logger, func() error) {
 }
 
 // forNode returns the options with the defaults of a node, and with absolute paths.
-func (o LogOptions) forNode(dir workdir.Dir) LogOptions {
+func (o LogOptions) forNode(dir userfile.WorkDir) LogOptions {
 	o.Level = cmp.Or(o.Level, "warn")
 	o.Format = cmp.Or(o.Format, "console")
 	o.Outputs = slices.Clone(o.Outputs)

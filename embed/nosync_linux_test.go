@@ -12,13 +12,12 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The test runs itself under strace, which also sees the calls of bbolt.
 func TestTestConfigMakesNoFsync(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const variable = "COORDD_TEST_TRACED"
 	if mode := os.Getenv(variable); mode != "" {
 		cfg := embed.NewTestConfig(filepath.Join(t.TempDir(), "data"))
@@ -31,9 +30,9 @@ func TestTestConfigMakesNoFsync(t *testing.T) {
 		return
 	}
 	t.Parallel()
-	strace := testprog.Debian(t, "strace", "strace")
+	strace := testenv.Debian(t, "strace", "strace")
 	if out, err := exec.Command(strace, "true").CombinedOutput(); err != nil {
-		testprog.Missing(t, "strace does not work here: %v: %s", err, out)
+		testenv.Missing(t, "strace does not work here: %v: %s", err, out)
 	}
 	flushes := func(mode string) [][]byte {
 		cmd := exec.CommandContext(t.Context(), strace, "-f", "-y", "-e", "trace=fsync,fdatasync",

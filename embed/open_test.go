@@ -15,12 +15,12 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The first call on a fresh directory succeeds, whether or not the program has waited for the node.
 func TestFirstCallOnFreshDirectory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for range 200 {
 		dir := t.TempDir()

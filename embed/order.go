@@ -12,11 +12,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/forming/machine"
-	"github.com/coordd/coordd/internal/forming/order"
-	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/recovery/order"
+	"github.com/coordd/coordd/recovery/ordered"
+	"github.com/coordd/coordd/recovery/rebuild"
 )
 
 // RebuildOptions choose the state with which a rebuilt cluster begins. The zero value takes the newest one, and any
@@ -91,7 +91,7 @@ func (c *Config) dryRun(ctx context.Context, o RebuildOptions) (*rebuild.Plan, e
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	c = c.Preview(ctx, cmp.Or(c.workDir, workdir.Current()))
+	c = c.Preview(ctx, cmp.Or(c.workDir, userfile.CurrentWorkDir()))
 	options, err := c.rebuildOptions(o)
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (c *Config) dryRun(ctx context.Context, o RebuildOptions) (*rebuild.Plan, e
 	if err != nil {
 		return nil, err
 	}
-	plan, err := machine.Rebuild(ctx, m, options)
+	plan, err := ordered.RebuildMachine(ctx, m, options)
 	_, refused := errors.AsType[*rebuild.Refusal](err)
 	switch {
 	case plan.Order != "":

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 const someOrder = "on=m2/seen=57/at=2026-12-26T14:05:00Z/cluster=5f3a9c0e12345678"
@@ -77,7 +77,7 @@ func TestOrderBesideConfigurationFile(t *testing.T) {
 
 // A program restores its only member, which has no listeners.
 func TestOrderInProgram(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	cfg := NewConfig()
 	cfg.Dir, cfg.WALDir, cfg.Logger = t.TempDir(), t.TempDir(), zap.NewNop()
 	// put writes a key, and returns its version and the id of the cluster.

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -73,7 +73,7 @@ func wantClosed(t *testing.T, err error) {
 const soon = 500 * time.Millisecond
 
 func TestCloseReleasesLocks(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for i, role := range []string{"leader", "follower"} {
 		inCluster(t, role, 3, func(t *testing.T, nodes []*embed.Node) {
 			first := campaign(t.Context(), nodes[i], func(ctx context.Context) error {
@@ -130,7 +130,7 @@ func TestCloseReleasesLocks(t *testing.T) {
 
 // Close returns in time, and does not release a lock under which work may still run.
 func TestCloseKeepsLocksInUse(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inCluster(t, "function that does not return", 3, func(t *testing.T, nodes []*embed.Node) {
 		campaign(t.Context(), nodes[1], func(context.Context) error { return untilCanceled(t.Context()) })
 		next := campaign(t.Context(), nodes[2], untilCanceled)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/recovery"
+	"github.com/coordd/coordd/recovery/etcddata"
 )
 
 // All three members have the same ids. The last one is as an older release creates it.
@@ -38,7 +38,7 @@ func TestWALOfAnotherDirectory(t *testing.T) {
 	for i, own := range dirs {
 		mixed := datadir.Dir{Root: own.Root, WAL: dirs[(i+1)%len(dirs)].WAL}
 		_, _, checked := mixed.CheckWAL()
-		_, exported := recovery.Export(t.Context(), []datadir.Dir{mixed}, filepath.Join(t.TempDir(), "db"))
+		_, exported := etcddata.Export(t.Context(), []datadir.Dir{mixed}, filepath.Join(t.TempDir(), "db"))
 		for _, err := range []error{start(mixed), checked, exported} {
 			if err == nil || !strings.Contains(err.Error(), "use the --wal-dir") {
 				t.Errorf("directory %d with another WAL: %v", i, err)

@@ -2,7 +2,7 @@ package embed
 
 import (
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 var _ protocol.Child[*client.Client] = ownConn{}

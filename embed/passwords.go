@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/secret"
 )
 
 // isPassword reports whether a flag or a key is for a password.

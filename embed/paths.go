@@ -14,12 +14,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/datadir/fstab"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // files returns the settings that are the path of one file.
@@ -35,19 +35,19 @@ func (c *Config) files() []*string {
 }
 
 // anchored returns a copy of a resolved configuration whose relative paths begin in dir.
-func (c *Config) anchored(dir workdir.Dir) *Config {
+func (c *Config) anchored(dir userfile.WorkDir) *Config {
 	a := *c
 	a.workDir = dir
 	for _, path := range append(a.files(), &a.Dir, &a.WALDir, &a.Backup.Dir) {
 		*path = dir.Abs(*path)
 	}
-	a.realDir = workdir.Real(a.Dir)
+	a.realDir = userfile.RealPath(a.Dir)
 	// The CLI must find the archive at the same text, so this follows archive.ParseLocation.
 	if archive.IsPath(a.Archive.URL) {
 		a.Archive.URL = dir.Logical(a.Archive.URL)
 	}
 	// Peer URLs stay as they are, because the ids of members follow from them.
-	if a.PeerDialer == nil && dir != (workdir.Dir{}) && slices.ContainsFunc(a.AdvertisePeerURLs, isRelativeSocket) {
+	if a.PeerDialer == nil && dir != (userfile.WorkDir{}) && slices.ContainsFunc(a.AdvertisePeerURLs, isRelativeSocket) {
 		a.PeerDialer = peerDialer(dir)
 	}
 	return &a
@@ -77,12 +77,12 @@ func (c *Config) anchoredTokens() string {
 // isRelativeSocket reports whether a URL names a Unix socket by a relative path.
 func isRelativeSocket(rawURL string) bool {
 	network, address, _, _ := transport.Address(rawURL) // fails for host names
-	return network == "unix" && workdir.RelativeSocket(address)
+	return network == "unix" && userfile.RelativeSocket(address)
 }
 
 // listen is transport.Listen, with relative sockets in the directory of the start.
 func (c *Config) listen(ctx context.Context, rawURL string, options ...transport.Option) (net.Listener, error) {
-	if !isRelativeSocket(rawURL) || c.workDir == workdir.Current() {
+	if !isRelativeSocket(rawURL) || c.workDir == userfile.CurrentWorkDir() {
 		return transport.Listen(ctx, rawURL, options...)
 	}
 	_, address, _, _ := transport.Address(rawURL) // is a socket
@@ -98,8 +98,8 @@ func (c *Config) listen(ctx context.Context, rawURL string, options ...transport
 }
 
 // peerDialer returns a Config.PeerDialer that looks for relative sockets in dir.
-func peerDialer(dir workdir.Dir) func(context.Context, string) (net.Conn, error) {
-	dial := dir.Dialer(nettimeout.DialAsMember)
+func peerDialer(dir userfile.WorkDir) func(context.Context, string) (net.Conn, error) {
+	dial := dir.Dialer(dial.DialAsMember)
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
 			return dial(ctx, "unix", path)
@@ -114,7 +114,7 @@ func peerDialer(dir workdir.Dir) func(context.Context, string) (net.Conn, error)
 func (c *Config) checkPaths(lg *zap.Logger) error {
 	d := datadir.Dir{Root: c.Dir, WAL: c.WALDir}
 	for _, path := range []string{d.Root, d.WALDir()} {
-		if hidden := workdir.Hidden(); hidden != "" && !filepath.IsAbs(path) {
+		if hidden := userfile.Hidden(); hidden != "" && !filepath.IsAbs(path) {
 			return fmt.Errorf("the relative path %s would lie beneath the volume that was mounted over the working directory %s: "+
 				"change into that directory again, or use an absolute path", path, hidden)
 		}
@@ -148,14 +148,14 @@ func (c *Config) checkPaths(lg *zap.Logger) error {
 // diskFullError is the error of a full disk. It tells AwaitSpace where the node's relative paths began.
 type diskFullError struct {
 	error
-	workDir workdir.Dir
+	workDir userfile.WorkDir
 }
 
 // Unwrap returns the error of the disk.
 func (e diskFullError) Unwrap() error { return e.error }
 
 // withWorkDir adds dir to the error of a full disk, and returns other errors unchanged.
-func withWorkDir(err error, dir workdir.Dir) error {
+func withWorkDir(err error, dir userfile.WorkDir) error {
 	if err == nil || !IsDiskFull(err) {
 		return err
 	}

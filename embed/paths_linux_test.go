@@ -6,19 +6,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/secret"
 )
 
 // A debugging container reaches the volume of another container through /proc/PID/root.
 func TestFilesInAnotherContainer(t *testing.T) {
-	if !testmount.Inside(t) {
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	outside := t.TempDir()
-	volume := testmount.Container(t, outside) + outside
+	volume := testenv.ContainerMount(t, outside) + outside
 	c := NewTestConfig(volume + "/data")
 	c.WALDir = volume + "/wal"
 	c.Backup.Dir = volume + "/backups"
@@ -32,18 +31,18 @@ func TestFilesInAnotherContainer(t *testing.T) {
 	fillWAL(t, n, c.Dir, c.WALDir)
 
 	must.OK(t, os.WriteFile(volume+"/secret", secret.New(), 0o600))
-	must.Get(credfiles.AddSecret(volume + "/secret"))(t)
+	must.Get(secret.AddSecret(volume + "/secret"))(t)
 	wantEmptyDir(t, outside)
 }
 
 // After cd and mount, a relative path leads beneath the volume, where the member would begin without its data.
 func TestHiddenWorkingDirectory(t *testing.T) {
-	if !testmount.Inside(t) {
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	dir := t.TempDir()
 	t.Chdir(dir)
-	testmount.Bind(t, t.TempDir(), dir, false)
+	testenv.BindMount(t, t.TempDir(), dir, false)
 	if _, err := Start(testContext(t), NewTestConfig("data")); err == nil || !strings.Contains(err.Error(), "beneath the volume") {
 		t.Errorf("the start has returned %v", err)
 	}

@@ -18,9 +18,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/secret"
 )
 
 // Each text in Config is either resolved as a path, or is listed here. So a new setting cannot be forgotten.
@@ -49,7 +49,7 @@ func TestEachPathSettingIsAnchored(t *testing.T) {
 		}
 		return false
 	})
-	anchored := c.anchored(workdir.Current())
+	anchored := c.anchored(userfile.CurrentWorkDir())
 	for _, name := range names {
 		name = name[1:]
 		got := strings.Trim(fmt.Sprint(field(anchored, strings.Split(name, ".")...)), "[]")
@@ -62,7 +62,7 @@ func TestEachPathSettingIsAnchored(t *testing.T) {
 
 // enterNewDir changes to a new directory whose path is short enough for sockets, and returns that path.
 func enterNewDir(t *testing.T) string {
-	dir := workdir.Real(must.Get(os.MkdirTemp("", "d"))(t))
+	dir := userfile.RealPath(must.Get(os.MkdirTemp("", "d"))(t))
 	t.Cleanup(func() { must.OK(t, os.RemoveAll(dir)) })
 	t.Chdir(dir)
 	return dir
@@ -105,7 +105,7 @@ func TestNodeStaysWithItsFiles(t *testing.T) {
 	remote := must.Get(client.New(c.ListenClientURLs, client.WithSecretFile("secret")))(t)
 	defer remote.Close()
 
-	c.workDir = workdir.Current()
+	c.workDir = userfile.CurrentWorkDir()
 	t.Chdir(elsewhere)
 	n := ready(t, start(t, c))
 	must.Get(remote.Put(testContext(t), "key", "value"))(t)
@@ -138,7 +138,7 @@ func TestDataDoNotFollowChangedLink(t *testing.T) {
 func TestMembersKeepRelativeSockets(t *testing.T) {
 	elsewhere := enterNewDir(t)
 	enterNewDir(t)
-	home := workdir.Current()
+	home := userfile.CurrentWorkDir()
 	t.Chdir(elsewhere)
 	var nodes []*Node
 	for _, name := range []string{"a", "b"} {
@@ -157,7 +157,7 @@ func TestStartAfterFullDiskFindsSameFiles(t *testing.T) {
 	elsewhere := enterNewDir(t)
 	enterNewDir(t)
 	c := NewTestConfig("data")
-	cause := withWorkDir(syscall.ENOSPC, workdir.Current())
+	cause := withWorkDir(syscall.ENOSPC, userfile.CurrentWorkDir())
 	if !IsDiskFull(cause) {
 		t.Errorf("%v is not recognized", cause)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestPeerListenersAreClosedAfterEarlyErrors(t *testing.T) {
@@ -34,7 +34,7 @@ func TestPeerListenersAreClosedAfterEarlyErrors(t *testing.T) {
 
 // The members have ports that the system chooses, and a certificate without the hosts in their URLs.
 func TestPeerURLsAndServerName(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	ca := testcert.New(t)
 	bundle := filepath.Join(t.TempDir(), "ca.pem")

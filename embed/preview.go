@@ -12,15 +12,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/machine"
-	"github.com/coordd/coordd/internal/forming/rebuild"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/recovery/ordered"
+	"github.com/coordd/coordd/recovery/rebuild"
+	"github.com/coordd/coordd/secret"
 )
 
 // previewLookUp is the time for which a preview waits for DNS before it guesses. DNS may be down after a disaster.
@@ -31,7 +31,7 @@ const previewLookUp = 5 * time.Second
 // registers nowhere, but may ask DNS. With the zero dir, relative paths stay as they are.
 //
 // InitialCluster is empty unless c lists members.
-func (c *Config) Preview(ctx context.Context, dir workdir.Dir) *Config {
+func (c *Config) Preview(ctx context.Context, dir userfile.WorkDir) *Config {
 	given := *c
 	if c.resolved().guessesAddress() {
 		given.firstGuess = hostOf(lookUpAndGuess(ctx, given.newGuesser(), previewLookUp))
@@ -60,7 +60,7 @@ func (c *Config) readRegistry(ctx context.Context) error {
 		return fmt.Errorf("--discovery-endpoints: %w", err)
 	}
 	defer service.Close()
-	ctx, cancel := nettimeout.WithTimeout(ctx, c.Discovery.RequestTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, c.Discovery.RequestTimeout)
 	defer cancel()
 	registered, err := service.Get(ctx, "/_etcd/registry/"+c.Discovery.Token+"/members/", client.WithPrefix())
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *Config) readRegistry(ctx context.Context) error {
 
 // PreviewMachine returns the member in a result of [Config.Preview] as the commands rebuild and rejoin need it.
 func (c *Config) PreviewMachine(ctx context.Context) (rebuild.Machine, error) {
-	m := machine.Of(ctx, c.machineSettings())
+	m := ordered.MachineOf(ctx, c.machineSettings())
 	dialing, err := c.peerDialing()
 	m.Network = &ask.Port{Dialing: dialing}
 	if c.PeerDialer == nil {
@@ -85,8 +85,8 @@ func (c *Config) PreviewMachine(ctx context.Context) (rebuild.Machine, error) {
 	return m, err
 }
 
-func (c *Config) machineSettings() machine.Settings {
-	return machine.Settings{
+func (c *Config) machineSettings() ordered.Settings {
+	return ordered.Settings{
 		Dir:            datadir.Dir{Root: c.Dir, WAL: c.WALDir},
 		Name:           c.Name,
 		PeerURLs:       c.AdvertisePeerURLs,
@@ -94,7 +94,7 @@ func (c *Config) machineSettings() machine.Settings {
 		Join:           c.Join,
 		Expect:         c.Expect,
 		Replica:        c.Replica,
-		LookupHost:     nettimeout.LookupHost,
+		LookupHost:     dial.LookupHost,
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/coordd/coordd/internal/base/workdir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 func TestPreviewFindsTheMembersOfTheStart(t *testing.T) {
@@ -25,7 +25,7 @@ func TestPreviewFindsTheMembersOfTheStart(t *testing.T) {
 	}
 	serveDNS(t, "_etcd-server._tcp.cluster.test.", records)
 	preview := func() (*Config, error) {
-		c := cfgs[0].Preview(t.Context(), workdir.Dir{})
+		c := cfgs[0].Preview(t.Context(), userfile.WorkDir{})
 		return c, c.PreviewDiscovery(t.Context())
 	}
 	seen := must.Get(preview())(t)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // protections are the flags that can ask for more protection than their defaults give.

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/secret"
 )
 
 // loadWithFile calls load with a configuration file, unless its content is empty.

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/member"
 )
@@ -116,7 +116,7 @@ func (c *logged) wantNames() {
 
 // A first start, a rolling restart, a stop and another start log no warning.
 func TestNormalLifeLogsNoWarning(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, c := range map[string]struct {
 		size int
 		join bool
@@ -194,7 +194,7 @@ func TestBusyMemberIsQuiet(t *testing.T) {
 
 // If the log has only warnings, as the default has, a first start says after 5 s for whom it waits.
 func TestLongStartIsAWarning(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, join := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newLogged(t, 3, join)

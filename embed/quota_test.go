@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -49,7 +49,7 @@ func fill(t *testing.T, c *client.Client, size int, key func(i int) string) (rev
 
 // The error of a full quota names the cure, and the cure works at once, also through another member.
 func TestFullQuota(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, size := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			var nodes []*embed.Node

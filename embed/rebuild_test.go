@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/secret"
 )
 
 // program has three members that know only a secret and each other's peer addresses.
@@ -33,7 +33,7 @@ type program struct {
 
 // runProgram calls test in virtual time, with a cluster that has the key "k" with the value "first".
 func runProgram(t *testing.T, test func(*program)) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := &program{T: t, network: embed.NewNetwork()}

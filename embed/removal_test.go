@@ -14,14 +14,14 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // TestRemovalInterruptsNoWrites removes the leader or a follower, while clients write through all members. No
 // client may have to wait for an election, or for the end of the removed member.
 func TestRemovalInterruptsNoWrites(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, leader := range map[string]bool{"leader": true, "follower": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testRemoval(t, leader) })

@@ -3,7 +3,7 @@ package embed
 import (
 	"errors"
 
-	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/pkg/advice"
 )
 
 // ErrRemoved means that the cluster has removed the member, which cannot run on its data directory again. Use errors.Is

@@ -10,11 +10,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestErrRemoved(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, isDown := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			network := NewNetwork()

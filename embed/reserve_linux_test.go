@@ -11,8 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // fillDisk writes with many clients until all are refused.
@@ -61,15 +60,15 @@ func compactAll(t *testing.T, c *client.Client) {
 
 // A burst that is larger than the disk leaves the reserve, so compaction and defragmentation work again and again.
 func TestHistoryFillsDisk(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	for _, size := range []int{1, 3} {
 		network := NewNetwork()
 		var cfgs []*Config
 		for i := range size {
-			cfg := memberConfig(t, network, testmount.Small(t, 64<<20), i)
+			cfg := memberConfig(t, network, testenv.SmallMount(t, 64<<20), i)
 			cfg.Heartbeat, cfg.ElectionTimeout = 100*time.Millisecond, 2*time.Second
 			if size == 1 {
 				cfg.InitialCluster = ""
@@ -99,11 +98,11 @@ func TestHistoryFillsDisk(t *testing.T) {
 
 // Large values that remain lie between those that the compaction removes, so each removal copies megabytes.
 func TestScatteredHistoryFillsDisk(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
-	n := ready(t, start(t, NewTestConfig(testmount.Small(t, 128<<20))))
+	n := ready(t, start(t, NewTestConfig(testenv.SmallMount(t, 128<<20))))
 	fillDisk(t, []*Node{n}, func(w, i int) string {
 		if w%3 == 0 {
 			return fmt.Sprint("live/", w, "/", i)
@@ -115,12 +114,12 @@ func TestScatteredHistoryFillsDisk(t *testing.T) {
 
 // Keys whose tombstones are larger than the reserve can be deleted in parts, also after a restart.
 func TestKeysFillDisk(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	const parts = 20
-	cfg := NewTestConfig(testmount.Small(t, 64<<20))
+	cfg := NewTestConfig(testenv.SmallMount(t, 64<<20))
 	n := ready(t, start(t, cfg))
 	// Space can return just after the first refusal, for example when the WAL releases a segment. The alarm ends then.
 	for round, begin := 0, time.Now(); ; round++ {

@@ -13,10 +13,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/secret"
 	"github.com/coordd/coordd/server"
 )
 
@@ -42,7 +42,7 @@ func openSecret(c *Config, lg *zap.Logger) (sharedSecret, error) {
 	}
 	gate, hosts := new(secret.Gate), c.certifiedHosts()
 	news := make(chan struct{}, 1)
-	gate.OnNews = func() { wakeup.Send(news) }
+	gate.OnNews = func() { clock.Wake(news) }
 	lg.Info("using the secret of the cluster",
 		zap.Strings("ids", source.Set().IDs()),
 		zap.Strings("certified-hosts", hosts))
@@ -102,7 +102,7 @@ func (s sharedSecret) guard(member *server.Node, clients *transport.ServerTLS) {
 }
 
 // usersChanged implements server.Config.OnUsers.
-func (s sharedSecret) usersChanged() { wakeup.Send(s.changed) }
+func (s sharedSecret) usersChanged() { clock.Wake(s.changed) }
 
 // closeRevoked closes the connections of revoked credentials after each change of users, until stop is closed.
 func (s sharedSecret) closeRevoked(stop <-chan struct{}, clients *transport.ServerTLS) {

@@ -18,13 +18,12 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/secret/credfiles"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol/errtext"
+	"github.com/coordd/coordd/secret"
 )
 
 // secretMembers returns the configurations of founders, each with its own copy of the secrets.
@@ -59,7 +58,7 @@ func setOf(t *testing.T, secrets []byte) *secret.Set {
 func awaitTrue(t *testing.T, what string, f func() bool) {
 	t.Helper()
 	for ctx := testContext(t); !f(); {
-		wantNoError(t, backoff.Sleep(ctx, 10*time.Millisecond), what)
+		wantNoError(t, clock.Sleep(ctx, 10*time.Millisecond), what)
 	}
 }
 
@@ -76,16 +75,16 @@ func newUser(t *testing.T, n *Node, name string) secret.Claim {
 }
 
 func TestChangeOfSecretFailsNoCall(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	old, next, dir := secret.New(), secret.New(), t.TempDir()
 	cfgs := secretMembers(t, 3, old)
 	nodes := startAll(t, cfgs)
 	claim := newUser(t, nodes[0], "shop")
 	issue := func(secrets []byte) {
-		folder, err := credfiles.Read(dir)
+		folder, err := secret.ReadFile(dir)
 		wantNoError(t, err, "read the folder")
-		folder, err = folder.Renew(credfiles.Order{Claim: claim, Set: setOf(t, secrets)})
+		folder, err = folder.Renew(secret.FolderOrder{Claim: claim, Set: setOf(t, secrets)})
 		wantNoError(t, err, "issue")
 		wantNoError(t, folder.Write(), "write the folder")
 	}
@@ -143,7 +142,7 @@ func TestChangeOfSecretFailsNoCall(t *testing.T) {
 
 // A secret adds TLS to listeners of the program, although their URLs have http.
 func TestSecretInMemory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	network, content := NewNetwork(), secret.New()
 	var cfgs []*Config
@@ -245,7 +244,7 @@ func TestMisplacedSecret(t *testing.T) {
 
 // A member that later loses its disk is replaced by its stored URL.
 func TestSecretStoresHTTPS(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	address, cfg := testport.Address(t), NewTestConfig(t.TempDir())
 	for _, scheme := range []string{"http://", "https://"} {

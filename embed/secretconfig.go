@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/forming/ownaddr"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/cluster/ownaddr"
+	"github.com/coordd/coordd/secret"
 )
 
 // joinedMetricsURL is the listener for probes of the command with a secret and --join.

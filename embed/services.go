@@ -14,7 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
-	"github.com/coordd/coordd/internal/base/connshare"
+	"github.com/coordd/coordd/server/rpc"
 )
 
 // hostServices puts the services of the program on a gRPC server. The member's own checks wrap its handlers, and are no
@@ -126,7 +126,7 @@ func (h *hostServices) stream(srv any, ss grpc.ServerStream, info *grpc.StreamSe
 // closes. Only the end of a call interrupts its Recv and Send, and gRPC's Stop waits for all calls.
 func (h *hostServices) call(ctx context.Context, isStream bool, handler func() (any, error)) (any, error) {
 	// A connection without counted calls is idle, and may be closed to make room for another one.
-	conn := connshare.FromContext(ctx)
+	conn := rpc.SharedConnFrom(ctx)
 	if err := conn.Enter(isStream); err != nil {
 		return nil, err
 	}

@@ -27,11 +27,10 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/secret"
 )
 
 // gogoMessage has the methods that gogo's generator writes. Only they can encode it, as with a custom type.
@@ -135,7 +134,7 @@ func TestServicesShareThePort(t *testing.T) {
 	cfg.Services = hostService(storeQuestion)
 	n := ready(t, start(t, cfg))
 	ctx := testContext(t)
-	for _, cc := range []*grpc.ClientConn{dial(t, n), dialPort(t, n, insecure.NewCredentials())} {
+	for _, cc := range []*grpc.ClientConn{embedDial(t, n), dialPort(t, n, insecure.NewCredentials())} {
 		stream := openEcho(t, cc)
 		for _, size := range []int{0, 10, 300_000} {
 			text := strings.Repeat("x", size)
@@ -159,7 +158,7 @@ func TestServicesNeedCertificatesButNoLogin(t *testing.T) {
 	n := ready(t, start(t, cfg))
 	ctx := testContext(t)
 
-	anonymous := dial(t, n)
+	anonymous := embedDial(t, n)
 	must.Get(askHost(ctx, anonymous, "hello"))(t)
 	_, err := services.NewKVClient(anonymous).Range(ctx, &rpcpb.RangeRequest{Key: []byte("k")})
 	if !errors.Is(grpcerr.FromStatus(err), errs.ErrUserEmpty) {
@@ -167,8 +166,8 @@ func TestServicesNeedCertificatesButNoLogin(t *testing.T) {
 	}
 
 	dir := t.TempDir()
-	folder := must.Get(credfiles.Read(dir))(t)
-	folder = must.Get(folder.Renew(credfiles.Order{Claim: newUser(t, n, "shop"), Set: setOf(t, secrets)}))(t)
+	folder := must.Get(secret.ReadFile(dir))(t)
+	folder = must.Get(folder.Renew(secret.FolderOrder{Claim: newUser(t, n, "shop"), Set: setOf(t, secrets)}))(t)
 	must.OK(t, folder.Write())
 	files := transport.TLSOptions{TrustedCAFile: filepath.Join(dir, secret.CAFile)}
 	connect := func() *grpc.ClientConn { return dialPort(t, n, must.Get(files.Client())(t).Credentials()) }
@@ -203,7 +202,7 @@ func TestServicesOfTheSameName(t *testing.T) {
 		hostService(storeQuestion)(s, conn)
 		reflection.Register(s)
 	}
-	cc := dial(t, ready(t, start(t, cfg)))
+	cc := embedDial(t, ready(t, start(t, cfg)))
 	stream := must.Get(reflectionpb.NewServerReflectionClient(cc).ServerReflectionInfo(testContext(t)))(t)
 	list := new(reflectionpb.ServerReflectionRequest_ListServices)
 	must.OK(t, stream.Send(&reflectionpb.ServerReflectionRequest{MessageRequest: list}))
@@ -214,7 +213,7 @@ func TestServicesOfTheSameName(t *testing.T) {
 }
 
 func TestServicesWaitForTheMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	cfg := memberConfig(t, NewNetwork(), t.TempDir(), 0)
 	cfg.Logger = zap.NewNop()
@@ -265,7 +264,7 @@ func TestServicesAtClose(t *testing.T) {
 					return "", nil
 				})
 				n := ready(t, start(t, cfg))
-				cc := dial(t, n)
+				cc := embedDial(t, n)
 				stream := openEcho(t, cc)
 				result := make(chan error)
 				go func() {
@@ -300,7 +299,7 @@ func TestServicesInterceptorSeesOnlyTheProgram(t *testing.T) {
 		defer func() { err = status.Errorf(codes.Internal, "%v", recover()) }()
 		return next(ctx, req)
 	}
-	cc := dial(t, ready(t, start(t, cfg)))
+	cc := embedDial(t, ready(t, start(t, cfg)))
 	if _, err := askHost(testContext(t), cc, "hello"); status.Convert(err).Message() != "bug" {
 		t.Errorf("got %v", err)
 	}
@@ -317,7 +316,7 @@ func TestServicesInterruptedStreamIsNotComplete(t *testing.T) {
 			return err
 		}
 		n := ready(t, start(t, cfg))
-		stream := openEcho(t, dial(t, n))
+		stream := openEcho(t, embedDial(t, n))
 
 		// The later steps of Close would race with the handler.
 		n.drain.run()

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/doctor"
 )
 
 // Doctor compares the marked settings of real members by their effect, not by their spelling.

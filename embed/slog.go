@@ -12,7 +12,7 @@ import (
 
 // FromSlog returns a logger for [Config] that passes everything on to l:
 //
-//	cfg.Logger = embed.FromSlog(slog.Default())
+//	cfg.Logger = FromSlog(slog.Default())
 //
 // The handler of l selects the levels. It should return quickly, because the node waits for it. If l is nil, the
 // result is nil, which selects the log of Config.Log.

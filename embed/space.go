@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/disk/diskfull"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/syserr"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -34,7 +34,7 @@ const (
 // IsDiskFull reports whether err, of [Node.Err] or [Start], means that a disk or a quota of the system was full.
 // A node ends then, and the other members continue. After [AwaitSpace], the program can start the member again, with
 // all its data.
-func IsDiskFull(err error) bool { return diskfull.Is(err) }
+func IsDiskFull(err error) bool { return syserr.IsFullDisk(err) }
 
 // AwaitSpace waits until there is space on the disks of a member that has ended with cause because one was full.
 // Then the caller can call [Start] again. Nothing that was acknowledged is lost: the member reads all its files again,
@@ -165,7 +165,7 @@ func (c *Config) refuseCalls(ctx context.Context, reason string, lg *zap.Logger)
 // refusePeers answers other members with the reason until ctx ends. The port stays closed for an election
 // timeout, because a closed port lets them replace a leader at once.
 func (c *Config) refusePeers(ctx context.Context, tls security, reason string, lg *zap.Logger) {
-	if backoff.Sleep(ctx, c.ElectionTimeout) != nil {
+	if clock.Sleep(ctx, c.ElectionTimeout) != nil {
 		return
 	}
 	ls, err := bind(ctx, c, tls, lg)

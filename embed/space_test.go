@@ -24,13 +24,13 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // While the disk of a member is full, clients and health checks get the reason. The wait ends with its context.
 func TestAwaitSpace(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	address := testport.Address(t)
 	cfg := NewConfig()
@@ -139,7 +139,7 @@ func TestAwaitSpaceOfMissingDisk(t *testing.T) {
 
 // A node closes Config.PeerListeners, so another Start with them fails, and names what to do.
 func TestClosedPeerListener(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	overTCP, err := net.Listen("tcp", testport.Address(t))
 	wantNoError(t, err, "listen")
 	inMemory, err := NewNetwork().Listen("m0:2380")
@@ -156,7 +156,7 @@ func TestClosedPeerListener(t *testing.T) {
 
 // A program can start a member again with its own registry and listeners.
 func TestStartAgain(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	network, dir := NewNetwork(), t.TempDir()
 	registry := prometheus.NewRegistry()

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // readAsTyped makes the numbers and durations of some settings accept the spellings of the commands. A text that

@@ -14,12 +14,12 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cluster/ownaddr"
 	"github.com/coordd/coordd/embed/inproc"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/forming/order"
-	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/pkg/userfile"
 	"github.com/coordd/coordd/pkg/verify"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/recovery/order"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/server/rpc"
 )
@@ -94,7 +94,7 @@ func Start(ctx context.Context, cfg *Config) (*Node, error) {
 
 // prepare does everything in Start that can fail. After an error, its deferred calls undo the earlier stages.
 func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
-	dir := cmp.Or(cfg.workDir, workdir.Current())
+	dir := cmp.Or(cfg.workDir, userfile.CurrentWorkDir())
 	defer func() { err = withWorkDir(err, dir) }()
 	if err := thisPlatform.check(); err != nil {
 		return nil, err
@@ -210,7 +210,7 @@ func newNode(lg *zap.Logger, closeLog func() error) *Node {
 
 // resolveConfig sets n.typed and n.cfg, whose relative paths begin in dir. It may wait until the machine has an
 // address, and returns the part that has guessed it. Config.Preview takes the same steps.
-func (n *Node) resolveConfig(ctx context.Context, cfg *Config, dir workdir.Dir) (_ *ownaddr.Guesser, err error) {
+func (n *Node) resolveConfig(ctx context.Context, cfg *Config, dir userfile.WorkDir) (_ *ownaddr.Guesser, err error) {
 	given := *cfg
 	guesser := given.newGuesser()
 	given.firstGuess, err = cfg.resolved().awaitAddress(ctx, guesser, n.lg)

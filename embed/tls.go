@@ -13,11 +13,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/coordd/coordd/internal/base/certexpiry"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/transport"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // tlsFiles returns the TLS options for the connections of one kind, "client" or "peer". If a
@@ -83,10 +82,10 @@ type security struct {
 	clientFiles TLSOptions
 	peerFiles   TLSOptions
 	// callers tracks the certificates of callers at the client listeners.
-	callers *certexpiry.Callers
+	callers *transport.CallerCerts
 
 	secret   sharedSecret
-	files    *usertext.Files
+	files    *userfile.TextFiles
 	reloaded chan struct{} // contains a value when a changed file is in use
 }
 
@@ -97,20 +96,20 @@ func (s security) notify(report func([]string, error)) func([]string, error) {
 		if err != nil {
 			return
 		}
-		wakeup.Send(s.reloaded)
+		clock.Wake(s.reloaded)
 	}
 }
 
 // newSecurity reads all TLS files.
 func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 	s.reloaded = make(chan struct{}, 1)
-	s.files = new(usertext.Files)
+	s.files = new(userfile.TextFiles)
 	if s.secret, err = openSecret(c, lg); err != nil {
 		return s, err
 	}
 	s.clientFiles = c.ClientTLS
 	s.peerFiles = c.PeerTLS
-	s.callers = new(certexpiry.Callers)
+	s.callers = new(transport.CallerCerts)
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
 	if slices.ContainsFunc(clients, isSecure) {
 		t, err := c.tlsFiles("client", c.ClientTLS, append(clients, c.AdvertiseClientURLs...), lg)

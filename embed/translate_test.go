@@ -34,7 +34,7 @@ func selectors(t *testing.T, dirs ...string) map[string]bool {
 
 // A flag that nothing reads would be accepted and ignored. The test compares names, not types.
 func TestEveryFlagIsRead(t *testing.T) {
-	read := selectors(t, ".", "../cmd/coordd", "../cmd/coordd/tracing")
+	read := selectors(t, ".", "../cmd/coordd")
 	read["DiscoveryFallback"] = true // Validate accepts only one value
 	c := NewConfig()
 	paths := map[any]string{}

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // aboutTLS matches keys that concern TLS, even if they are misspelled.

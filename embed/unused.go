@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 const recipientsFlag = "backup-recipients"

@@ -12,11 +12,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/nosync"
-	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/secret"
 )
 
 func (c *Config) recordPath() string {
@@ -28,7 +26,7 @@ func (n *Node) restoreRecord() {
 	if n.tls.secret.gate == nil {
 		return
 	}
-	saved, _, err := statefile.Read[secret.Saved](vfs.OS(), n.cfg.recordPath())
+	saved, _, err := vfs.ReadState[secret.Saved](vfs.OS(), n.cfg.recordPath())
 	if err != nil {
 		n.lg.Warn("cannot read which credentials were used; warnings of their expiry return when their programs connect",
 			zap.String("file", n.cfg.recordPath()),
@@ -43,9 +41,9 @@ func (n *Node) keepRecord() {
 	if s.gate == nil {
 		return
 	}
-	files := nosync.If(n.cfg.UnsafeNoFsync, vfs.OS())
+	files := vfs.NoSyncIf(n.cfg.UnsafeNoFsync, vfs.OS())
 	save := func() {
-		err := s.gate.Save(func(v secret.Saved) error { return statefile.Write(files, n.cfg.recordPath(), v) })
+		err := s.gate.Save(func(v secret.Saved) error { return vfs.WriteState(files, n.cfg.recordPath(), v) })
 		if err != nil && err.Error() != failed {
 			n.lg.Warn("cannot save which credentials were used; a restart would forget them", zap.Error(err))
 		}

@@ -10,10 +10,9 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/secret"
 )
 
 // nextExpiry returns the value of the metric for credentials, or 0.
@@ -37,17 +36,17 @@ func putWith(t *testing.T, n *Node, secrets []byte, claim secret.Claim) {
 
 // ageRecord changes the saved certificate to one that was issued a year ago, and used last an hour ago.
 func ageRecord(t *testing.T, c *Config) {
-	saved, _, err := statefile.Read[secret.Saved](vfs.OS(), c.recordPath())
+	saved, _, err := vfs.ReadState[secret.Saved](vfs.OS(), c.recordPath())
 	if err != nil || len(saved.Used) != 1 {
 		t.Fatalf("the file has %+v: %v", saved, err)
 	}
 	u, then := &saved.Used[0], time.Now().Add(-time.Hour).UnixMilli()
 	u.Issued, u.First, u.Opened, u.Last = time.Now().AddDate(-1, 0, 0).UnixMilli(), then, then, then
-	wantNoError(t, statefile.Write(vfs.OS(), c.recordPath(), saved), "write the record")
+	wantNoError(t, vfs.WriteState(vfs.OS(), c.recordPath(), saved), "write the record")
 }
 
 func TestExpiryOutlastsRestartUntilRenewal(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	secrets := secret.New()
 	cfgs := secretMembers(t, 3, secrets)
@@ -92,7 +91,7 @@ func TestReportOfCredentialsIsBounded(t *testing.T) {
 }
 
 func TestUnusableRecordStopsNothing(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	secrets := secret.New()
 	cfg := secretMembers(t, 1, secrets)[0]
@@ -100,13 +99,13 @@ func TestUnusableRecordStopsNothing(t *testing.T) {
 	claim := newUser(t, n, "shop")
 	wantNoError(t, n.Close(), "close")
 	wantNoError(t, os.WriteFile(cfg.recordPath(), []byte("damaged"), 0o600), "damage the file")
-	wantNoError(t, os.Mkdir(cfg.recordPath()+statefile.TempSuffix, 0o700), "prevent writes")
+	wantNoError(t, os.Mkdir(cfg.recordPath()+vfs.StateTempSuffix, 0o700), "prevent writes")
 	n = ready(t, start(t, cfg))
 	putWith(t, n, secrets, claim)
 	if used, _ := secret.Reported(n.member.Describe(testContext(t)).Members); len(used) != 1 {
 		t.Errorf("the report has %v", used)
 	}
-	wantNoError(t, os.Remove(cfg.recordPath()+statefile.TempSuffix), "permit writes")
+	wantNoError(t, os.Remove(cfg.recordPath()+vfs.StateTempSuffix), "permit writes")
 	wantNoError(t, n.Close(), "close")
 	ageRecord(t, cfg) // fails unless the file is whole again
 }

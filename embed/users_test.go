@@ -8,14 +8,14 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
 // The client of a node may do everything, also when authentication is enabled while it is in use. Clients
 // from the network need credentials then.
 func TestClientWithAuthentication(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	cfg := NewTestConfig(filepath.Join(t.TempDir(), "data"))
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}

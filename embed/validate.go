@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/forming/ownurls"
+	"github.com/coordd/coordd/cluster/founding"
+	"github.com/coordd/coordd/cluster/ownaddr"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/access"
-	"github.com/coordd/coordd/server/founding"
 )
 
 // Validate returns an error if the configuration is invalid. The error names the field and its flag.
@@ -282,7 +282,7 @@ func (c *Config) checkCluster() remarks {
 			"the other members in --initial-cluster could not reach this one: set --listen-peer-urls to %s",
 			strings.Join(members[i].PeerURLs, ","))
 	}
-	if !ownurls.MayMatch(advertised, members[i].PeerURLs) { // Start resolves the names
+	if !ownaddr.MayMatch(advertised, members[i].PeerURLs) { // Start resolves the names
 		return refuse("--initial-cluster",
 			"--initial-cluster has %s=%s but --initial-advertise-peer-urls is %s: make them the same",
 			c.Name, strings.Join(members[i].PeerURLs, ","), strings.Join(advertised, ","))

@@ -10,15 +10,15 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestEachStartChecksTheVolume(t *testing.T) {
-	if !testmount.Inside(t) {
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	point, etc := t.TempDir(), t.TempDir()
-	testmount.Bind(t, etc, "/etc", false)
+	testenv.BindMount(t, etc, "/etc", false)
 	list := func(line string) {
 		must.OK(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("# volumes\n"+line), 0o600))
 	}
@@ -39,9 +39,9 @@ func TestEachStartChecksTheVolume(t *testing.T) {
 	line := "LABEL=data " + point + " ext4"
 	list(line)
 	refuses()
-	testmount.Bind(t, point, point, false) // ReadWritePaths
+	testenv.BindMount(t, point, point, false) // ReadWritePaths
 	refuses()
-	testmount.Bind(t, c.Dir, c.Dir, false) // StateDirectory
+	testenv.BindMount(t, c.Dir, c.Dir, false) // StateDirectory
 	refuses()
 
 	list("#" + line)
@@ -53,8 +53,8 @@ func TestEachStartChecksTheVolume(t *testing.T) {
 	}
 
 	list(line)
-	volume := testmount.Small(t, 512<<20)
+	volume := testenv.SmallMount(t, 512<<20)
 	must.OK(t, os.CopyFS(volume, os.DirFS(point)))
-	testmount.Bind(t, volume, point, false)
+	testenv.BindMount(t, volume, point, false)
 	serves()
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/pkg/transport"
-	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 // A front answers health checks and metrics at once. While its member starts, clients of the API wait for startWait,

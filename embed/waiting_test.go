@@ -24,7 +24,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -44,7 +44,7 @@ func eventually(t *testing.T, url, text string) (code int, body string) {
 
 // A member without a majority answers health checks, and tells clients what it waits for.
 func TestWaitingMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	network := NewNetwork()
 	cfg := memberConfig(t, network, t.TempDir(), 0)
@@ -170,7 +170,7 @@ func TestAdmissionTime(t *testing.T) {
 
 // A client that has another endpoint is not disturbed by a member that waits.
 func TestClientOfWaitingMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	cfg := memberConfig(t, NewNetwork(), t.TempDir(), 0)
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}

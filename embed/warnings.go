@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 )
 
 // maxTestedQuota is the quota that docs/install.md#sizing plans for the most data that were measured under load, 20 GB.

@@ -20,9 +20,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testmount"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -306,10 +304,10 @@ func (c *fullCluster) fill(rng *rand.Rand) {
 
 // Random requests fill small disks, again and again. No member ends, and the documented way out works, also after a restart.
 func TestWayOutOfFullDisk(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 0)
-	t.Setenv(testseed.Env, fmt.Sprint(seed)) // for the process of Inside
-	if testmount.Inside(t) {
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 0)
+	t.Setenv(testenv.SeedEnv, fmt.Sprint(seed)) // for the process of Inside
+	if testenv.InsideMountNamespace(t) {
 		synctest.Test(t, func(t *testing.T) { fillAndLeave(t, rand.New(rand.NewPCG(seed, 0))) })
 	}
 }
@@ -318,14 +316,14 @@ func fillAndLeave(t *testing.T, rng *rand.Rand) {
 	c := &fullCluster{t: t}
 	members, shared, ownWAL := []int{1, 1, 3}[rng.IntN(3)], rng.IntN(2) == 0, rng.IntN(3) == 0
 	t.Logf("%d members; on one disk: %t; WAL on another disk: %t", members, shared, ownWAL)
-	disk := testmount.Small(t, members*smallDisk)
+	disk := testenv.SmallMount(t, members*smallDisk)
 	for i := range members {
 		if !shared {
-			disk = testmount.Small(t, smallDisk)
+			disk = testenv.SmallMount(t, smallDisk)
 		}
 		c.dirs, c.walDirs = append(c.dirs, filepath.Join(disk, fmt.Sprint(i))), append(c.walDirs, "")
 		if ownWAL {
-			c.walDirs[i] = filepath.Join(testmount.Small(t, smallDisk/2), "wal")
+			c.walDirs[i] = filepath.Join(testenv.SmallMount(t, smallDisk/2), "wal")
 		}
 	}
 	c.start()
@@ -346,7 +344,7 @@ func fillAndLeave(t *testing.T, rng *rand.Rand) {
 // oneFullMember returns a member whose disk is full of long keys. Their tombstones need more than the reserve. lease
 // returns the lease for the keys of a client.
 func oneFullMember(t *testing.T, lease func(c *client.Client) client.LeaseID) *fullCluster {
-	c := &fullCluster{t: t, dirs: []string{testmount.Small(t, smallDisk)}, walDirs: []string{""}}
+	c := &fullCluster{t: t, dirs: []string{testenv.SmallMount(t, smallDisk)}, walDirs: []string{""}}
 	c.start()
 	var leases []client.LeaseID
 	for range fillers {
@@ -362,8 +360,8 @@ func oneFullMember(t *testing.T, lease func(c *client.Client) client.LeaseID) *f
 
 // Single deletions stop while a restart and a compaction still fit.
 func TestSingleDeletionsLeaveWayOut(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	c := oneFullMember(t, func(*client.Client) client.LeaseID { return 0 })
@@ -378,8 +376,8 @@ func TestSingleDeletionsLeaveWayOut(t *testing.T) {
 
 // Earlier releases could use up the reserve. The WAL has enough space for a start, and for the first deletions.
 func TestWayOutWithoutReserve(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	c := oneFullMember(t, func(*client.Client) client.LeaseID { return 0 })
@@ -394,8 +392,8 @@ func TestWayOutWithoutReserve(t *testing.T) {
 
 // Expired leases whose tombstones do not fit remain, and end after compactions.
 func TestExpiredLeasesLeaveWayOut(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	synctest.Test(t, func(t *testing.T) {

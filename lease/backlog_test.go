@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // leader is a running Expirer whose batches stay under way until the test ends them.
@@ -101,7 +101,7 @@ func TestSessionPassesKeysThatAreUnderWay(t *testing.T) {
 }
 
 func TestPartiesTakeTurns(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, c := range map[string]struct {
 		crowd, other Details
 		renew        bool

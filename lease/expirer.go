@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // The pace of the Expirer.
@@ -148,7 +148,7 @@ func (e *Expirer) Promote(term uint64, t *Table, extend time.Duration) {
 	e.table = t
 	e.inherited = inheritance{since: e.clock(), extend: extend, unread: shards}
 	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
-		wakeup.Send(e.wake)
+		clock.Wake(e.wake)
 	}
 }
 
@@ -187,7 +187,7 @@ func (e *Expirer) Observe(changes ...Change) {
 // add starts to time a lease, or restarts it. Its time counts from start.
 func (e *Expirer) add(l Lease, owner string, implicit bool, start time.Duration) {
 	if len(e.items) == 0 { // Run may sleep without end
-		wakeup.Send(e.wake)
+		clock.Wake(e.wake)
 	}
 	e.drop(l.ID)
 	left := seconds(l.Left())

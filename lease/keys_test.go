@@ -7,13 +7,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // TestKeySet compares a set of many keys with a map. A check must need few calls, since each put with the
 // lease makes one.
 func TestKeySet(t *testing.T) {
-	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	r := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	var s keySet
 	model := map[string]bool{}
 	grow := true

@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/leasepb"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/protocol"
 )
 
 // MaxTTL is the longest time to live that is granted, in seconds.

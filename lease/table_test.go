@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -78,7 +78,7 @@ func TestOpenRefusesDamagedRows(t *testing.T) {
 
 // TestTableAgainstModel compares the table with plain maps, also after restarts.
 func TestTableAgainstModel(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir := t.TempDir()
 	run := 0
 	rapid.Check(t, func(t *rapid.T) {

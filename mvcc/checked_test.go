@@ -14,8 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -127,8 +126,8 @@ func (f *memberFile) answers() map[string]string {
 // Whatever happens to the bytes of a file, before or after a start, a read returns the right answer or damage. A commit
 // does not crash, and does not make wrong bytes look right.
 func TestNoAnswerFromChangedBytes(t *testing.T) {
-	testlong.Skip(t)
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	testenv.SkipLong(t)
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	for _, indexed := range []bool{false, true} {
 		f := newMemberFile(t)
 		f.b.Put(backend.BucketLease, []byte("lease"), []byte("the value of a lease"))
@@ -170,7 +169,7 @@ func TestNoAnswerFromChangedBytes(t *testing.T) {
 			}
 		}
 		refused := 0
-		for range testseed.Until(t, 400, "20 noticed faults", func() bool { return refused >= 20 }) {
+		for range testenv.SeedsUntil(t, 400, "20 noticed faults", func() bool { return refused >= 20 }) {
 			must.OK(t, os.WriteFile(f.path, slices.Concat(sound, make([]byte, 64<<10)), 0o600))
 			if indexed {
 				must.OK(t, os.WriteFile(backend.IndexPath(f.path), index, 0o600))

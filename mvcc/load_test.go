@@ -6,14 +6,14 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // The index does not depend on the order in which the rows arrive.
 func TestRowsInAnyOrder(t *testing.T) {
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	b, s := open(t, newPath(t), mvcc.Options{})
 	for range 12_000 { // enough for several runs
 		if key := fmt.Sprint(rng.IntN(500)); rng.IntN(4) == 0 {

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -116,7 +116,7 @@ func everything(t rapid.TB, s *mvcc.Store) string {
 }
 
 func TestSavedIndexAgainstModel(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	rapid.Check(t, func(r *rapid.T) {
 		x := &saver{subject: subject{
 			path: filepath.Join(t.TempDir(), "db"), m: &model{rev: 1, compacted: -1, before: -1}, committed: model{rev: 1, compacted: -1},

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/internal/test/testrace"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -624,7 +624,7 @@ func readSome(t *testing.T, s *mvcc.Store, rnd *rand.Rand, keys int) {
 
 // Reads at the present do not allocate.
 func TestReadsDoNotAllocate(t *testing.T) {
-	if testrace.Enabled {
+	if testenv.Race {
 		t.Skip("the race detector makes pools forget, so counts mean nothing; make test counts them")
 	}
 	b, s := open(t, newPath(t), mvcc.Options{})

@@ -1,8 +1,8 @@
 package mvcc
 
 import (
-	"github.com/coordd/coordd/internal/base/shortcut"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/mvcc/index"
 )
 
 // Revision numbers a change; see the package comment.
@@ -36,7 +36,7 @@ type RangeOptions struct {
 	// Exact makes KeysOnly return the numbers of a row even if it has a [Store.Flaw]. Rows that may have one are read.
 	Exact bool
 	// Needs, if not nil, allows Range to leave out keys and to change their order. It has no effect with a Limit.
-	Needs *shortcut.Needs
+	Needs *index.Needs
 }
 
 // RangeResult is the outcome of a read.

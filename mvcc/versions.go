@@ -11,9 +11,9 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/fieldnum"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/index"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // Extent selects versions of keys: the one that each key had at the compacted revision, and the later ones up to Revision.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc"
 )
 
@@ -32,7 +32,7 @@ func versionsIn(t *testing.T, s *mvcc.Store, x mvcc.Extent) (found map[version]i
 
 // TestVersionsByIndexEqualThoseOfASweep also checks that a small extent costs no visit of other keys.
 func TestVersionsByIndexEqualThoseOfASweep(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	b, s := open(t, newPath(t), mvcc.Options{})
 	const others = 5000
 	for i := range others {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -87,7 +87,7 @@ func (r *remote) callBack(url string) error {
 	if t.adopter.Load() == nil || !t.callsBack() || t.muted() != nil {
 		return errNoCallback
 	}
-	ctx, cancel := nettimeout.WithTimeout(r.ctx, 2*dialTimeout)
+	ctx, cancel := dial.WithTimeout(r.ctx, 2*dialTimeout)
 	defer cancel()
 	if !t.atHome(ctx) {
 		return errNoCallback

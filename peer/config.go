@@ -15,8 +15,8 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -229,5 +229,5 @@ func (d Dialing) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 		network, addr = "unix", path
 	}
-	return nettimeout.DialAsMember(ctx, network, addr)
+	return dial.DialAsMember(ctx, network, addr)
 }

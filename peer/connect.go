@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -28,7 +28,7 @@ import (
 // does not wait for.
 type callConn struct {
 	*grpc.ClientConn
-	connector *nettimeout.Connector
+	connector *dial.Connector
 	end       context.CancelFunc // ends the dials of connector
 
 	mu     sync.Mutex // guards the fields below
@@ -73,7 +73,7 @@ func (c *callConn) Close() error {
 type patientTLS struct {
 	credentials.TransportCredentials
 	own       *transport.ClientTLS
-	connector *nettimeout.Connector
+	connector *dial.Connector
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -96,7 +96,7 @@ func needsLookup(cert *x509.Certificate, from net.Addr) bool {
 }
 
 // connect returns a gRPC connection to url, which is opened when it is first used. limit is for one try.
-// If caller is from nettimeout.WithTimeout, its clock stops while the connection waits for DNS at either end.
+// If caller is from dial.WithTimeout, its clock stops while the connection waits for DNS at either end.
 // The backoff is short because the callers limit their retries themselves.
 func (d Dialing) connect(caller context.Context, url string, limit time.Duration) (*callConn, error) {
 	t, err := d.target(url)
@@ -105,7 +105,7 @@ func (d Dialing) connect(caller context.Context, url string, limit time.Duration
 	}
 	life, end := context.WithCancel(context.WithoutCancel(caller))
 	c := &callConn{end: end}
-	c.connector = nettimeout.NewConnector(life, limit, func(ctx context.Context) (net.Conn, error) {
+	c.connector = dial.NewConnector(life, limit, func(ctx context.Context) (net.Conn, error) {
 		return d.dial(ctx, t.addr)
 	})
 	creds := insecure.NewCredentials()
@@ -128,7 +128,7 @@ func (d Dialing) connect(caller context.Context, url string, limit time.Duration
 				Jitter:     0.2,
 				MaxDelay:   time.Second,
 			},
-			MinConnectTimeout: nettimeout.ConnectTimeout,
+			MinConnectTimeout: dial.ConnectTimeout,
 		}),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),

@@ -21,13 +21,13 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 func TestMain(m *testing.M) {
-	nettimeout.System.Resolver = slowDNS{net.DefaultResolver}
+	dial.System.Resolver = slowDNS{net.DefaultResolver}
 	goleak.VerifyTestMain(m)
 }
 

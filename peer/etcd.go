@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 const noMixing = "etcd and coordd cannot be members of one cluster: replace etcd by coordd on all members, which then take over its data"
@@ -45,7 +45,7 @@ var errNeedsTLS = advice.Errorf(advice.NeedsTLS, "peer: the other member require
 // identify returns ErrEtcd if the server at url lists its members as the peer port of etcd does,
 // errNeedsTLS if it refuses plain connections, and otherwise nil.
 func (d Dialing) identify(ctx context.Context, url string) error {
-	ctx, cancel := nettimeout.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := d.dialStream(ctx, url)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/syserr"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/syserr"
 )
 
 // After a stream has broken, up to hastyTries tries to connect follow each other after a pause that
@@ -71,7 +71,7 @@ func (t *Transport) receiving(in *inbound) (ended func()) {
 	}
 	r.observe(func(p *presence) {
 		if p.inbound = append(p.inbound, in); p.refused {
-			wakeup.Send(r.returned)
+			clock.Wake(r.returned)
 		}
 	})
 	return func() {

@@ -7,7 +7,7 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // TryTLS makes a new connection on the route of the stream to a member, and closes it again. The
@@ -26,7 +26,7 @@ func (t *Transport) TryTLS(ctx context.Context, id uint64) (known bool, err erro
 	if to, err := t.cfg.target(way.url); err != nil || !to.secure {
 		return err == nil, err
 	}
-	ctx, cancel := nettimeout.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	d, dialed := r.dialing(way), false
 	dial := d.dial

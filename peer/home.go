@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // atHome reports whether a URL of this member names an address of this machine. A cloned machine
@@ -28,7 +28,7 @@ func (t *Transport) atHome(ctx context.Context) bool {
 	return slices.ContainsFunc(t.cfg.URLs(), func(url string) bool {
 		to, _ := parseURL(url)
 		host, _, _ := net.SplitHostPort(to.addr)
-		ips, _ := nettimeout.LookupHost(ctx, host) // a failure proves no address
+		ips, _ := dial.LookupHost(ctx, host) // a failure proves no address
 		return slices.ContainsFunc(ips, local)
 	})
 }

@@ -13,10 +13,10 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/pace"
+	"github.com/coordd/coordd/protocol/errcode"
 )
 
 // Keys of gRPC metadata and HTTP headers. Their values are ids in hexadecimal.

@@ -18,8 +18,8 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // Lobby serves the peer port of a member that has no cluster yet. It answers only the call Found.

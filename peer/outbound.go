@@ -13,9 +13,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol/errcode"
 )
 
 // errSilent is the reason for closing a stream whose other end sends nothing.
@@ -199,7 +199,7 @@ func (r *remote) sendLoop(s *outbound) (lost int, err error) {
 func (s *outbound) drain(origin uint64) error {
 	err := s.ping(origin)
 	for err == nil && len(s.pings) > 0 {
-		if backoff.Sleep(s.ctx, headStart) != nil {
+		if clock.Sleep(s.ctx, headStart) != nil {
 			return s.ctx.Err()
 		}
 	}

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // sizeOf estimates the encoded size of a message.
@@ -64,7 +64,7 @@ func (q *queue) put(m *raftpb.Message) bool {
 }
 
 // signal wakes the sender.
-func (q *queue) signal() { wakeup.Send(q.wake) }
+func (q *queue) signal() { clock.Wake(q.wake) }
 
 // size returns the bytes of all messages in the queue.
 func (q *queue) size() int {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // restartTime is the time for which a member may be unreachable without a warning. Members start one
@@ -33,9 +33,9 @@ type remote struct {
 	callingBack chan struct{} // holds a token for each callback that is being opened
 	heard       moment        // when the last byte of a stream from the member arrived
 	// tries has the tries to open a stream, by URL. Only the goroutine of run uses it.
-	tries map[string]*nettimeout.Attempts[*outbound]
+	tries map[string]*dial.Attempts[*outbound]
 	// linkLimit is the limit for connecting a link. It grows only while a stream proves that the member runs.
-	linkLimit nettimeout.Limit
+	linkLimit dial.Limit
 
 	mu sync.Mutex // guards the fields below
 	// urls are the URLs from SetMembers. A stranger has none.
@@ -72,7 +72,7 @@ func newRemote(t *Transport, id uint64, urls, told []string) *remote {
 		returned: make(chan struct{}, 1),
 	}
 	r.callingBack = make(chan struct{}, maxCallbacks)
-	r.tries = map[string]*nettimeout.Attempts[*outbound]{}
+	r.tries = map[string]*dial.Attempts[*outbound]{}
 	r.ctx, r.cancel = context.WithCancel(t.ctx)
 	r.queue.setOpen(true)
 	return r

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -81,7 +81,7 @@ func (c *walledConn) forward(passes func() bool) {
 		select {
 		case p := <-c.buffer:
 			for !passes() {
-				if backoff.Sleep(c.ctx, 10*time.Millisecond) != nil {
+				if clock.Sleep(c.ctx, 10*time.Millisecond) != nil {
 					return
 				}
 			}

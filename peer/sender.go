@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 const (
@@ -73,7 +73,7 @@ func (r *remote) connect(ctx context.Context, url string, reversible bool) (*out
 		if len(r.tries) >= maxSlowTries {
 			r.dropTries()
 		}
-		r.tries[url] = new(nettimeout.Attempts[*outbound])
+		r.tries[url] = new(dial.Attempts[*outbound])
 	}
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -92,7 +92,7 @@ func (r *remote) connect(ctx context.Context, url string, reversible bool) (*out
 
 // timeoutError returns the error for a try to connect to url that has timed out.
 func timeoutError(url string) error {
-	if d := nettimeout.System.Slowest(url); d.Unanswered && d.Took >= nettimeout.Slow {
+	if d := dial.System.Slowest(url); d.Unanswered && d.Took >= dial.Slow {
 		return fmt.Errorf("lookup %s: DNS is slow or down: %w", d.Name, os.ErrDeadlineExceeded)
 	}
 	return fmt.Errorf("no answer within %v: %w", dialTimeout, os.ErrDeadlineExceeded)
@@ -153,7 +153,7 @@ func (r *remote) use(ctx context.Context, s *outbound) {
 func (r *remote) successor(s *outbound) *outbound {
 	untilStalled := func() time.Duration { return r.allowing(stalledAfter) - s.acks.overdue() }
 	begin := time.Now()
-	for pause := stalledAfter; backoff.Sleep(s.ctx, pause) == nil; {
+	for pause := stalledAfter; clock.Sleep(s.ctx, pause) == nil; {
 		switch pause = untilStalled(); {
 		case pause <= 0:
 			pause = time.Second / redialRate
@@ -162,7 +162,7 @@ func (r *remote) successor(s *outbound) *outbound {
 				continue
 			}
 			// A process that was paused answers on both connections at about the same time.
-			if backoff.Sleep(s.ctx, headStart) == nil && untilStalled() <= 0 {
+			if clock.Sleep(s.ctx, headStart) == nil && untilStalled() <= 0 {
 				return next
 			}
 			_ = next.conn.Close() // it has carried nothing

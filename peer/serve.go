@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/transport"
 )
 

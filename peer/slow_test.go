@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -33,12 +33,12 @@ func (r slowDNS) LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, e
 	if !strings.HasSuffix(host, slowDomain) {
 		return r.Resolver.LookupIPAddr(ctx, host)
 	}
-	return []net.IPAddr{{IP: net.IPv4(127, 0, 0, 1)}}, backoff.Sleep(ctx, dialTimeout+time.Second/2)
+	return []net.IPAddr{{IP: net.IPv4(127, 0, 0, 1)}}, clock.Sleep(ctx, dialTimeout+time.Second/2)
 }
 
 // The caller looks up the name in the URL, and then the member looks up the name in the caller's certificate.
 func TestQuestionOutlastsSlowDNSAtBothEnds(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	ca := testcert.New(t)
 	files := func(host string) transport.TLSOptions {
@@ -54,11 +54,11 @@ func TestQuestionOutlastsSlowDNSAtBothEnds(t *testing.T) {
 	must.OK(t, err)
 	url := "https://" + strings.Replace(newEndOn(t, 2, ln).addr, "127.0.0.1", host, 1)
 
-	ctx, cancel := nettimeout.WithTimeout(t.Context(), dialTimeout)
+	ctx, cancel := dial.WithTimeout(t.Context(), dialTimeout)
 	defer cancel()
 	_, err = FetchInfo(ctx, url, &peerpb.InfoRequest{}, Dialing{ClientTLS: calling})
 	must.OK(t, err)
-	if d := nettimeout.System.Slowest("caller." + host); d.Took < dialTimeout {
+	if d := dial.System.Slowest("caller." + host); d.Took < dialTimeout {
 		t.Errorf("the member has not waited for the name of the caller: %v", d)
 	}
 }
@@ -69,7 +69,7 @@ func delayedPair(t *testing.T, delay func() time.Duration) (a, b *end) {
 	b = newEndOn(t, 2, n.listen("b"))
 	a = newEndOn(t, 1, n.listen("a"), func(c *Config) {
 		c.Dialer = func(ctx context.Context, addr string) (net.Conn, error) {
-			if err := backoff.Sleep(ctx, delay()); err != nil {
+			if err := clock.Sleep(ctx, delay()); err != nil {
 				return nil, err
 			}
 			return n.dial(ctx, addr)

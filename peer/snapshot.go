@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/disk/diskfull"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/raftcodec"
+	"github.com/coordd/coordd/pkg/syserr"
 )
 
 // stallTimeout is how long the sending of a snapshot may make no progress.
@@ -67,7 +67,7 @@ func (r *remote) startSnapshot(m *raftpb.Message) bool {
 			if status.Code(err) == codes.ResourceExhausted {
 				pause = fullDiskPause
 			}
-			_ = backoff.Sleep(r.ctx, pause)
+			_ = clock.Sleep(r.ctx, pause)
 		}
 		r.mu.Lock()
 		r.snapshot = false
@@ -314,7 +314,7 @@ func storeError(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
-	if diskfull.Is(err) {
+	if syserr.IsFullDisk(err) {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}
 	return status.Error(codes.Internal, err.Error())

@@ -20,7 +20,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/raftcodec"
 )
 
@@ -61,7 +61,7 @@ func TestSnapshot(t *testing.T) {
 // Each failure is reported once, after a pause, because Raft then asks for another snapshot. No
 // message reaches Raft.
 func TestSnapshotFailures(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	short := fileOf(12, []byte("abc"))
 	short.Size = 4
 	for name, prepare := range map[string]func(a, b *end){
@@ -94,7 +94,7 @@ func TestSnapshotFailures(t *testing.T) {
 
 // The file is not read for a member that cannot be reached, or that refuses the file.
 func TestSnapshotInVain(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Run("unreachable", func(t *testing.T) {
 		t.Parallel() // each takes snapshotPause
 		a, b := newEnd(t, 1, ""), newEnd(t, 2, "")
@@ -130,7 +130,7 @@ func TestSnapshotInVain(t *testing.T) {
 
 // A file that is not right does not reach the other member, whether that member needs it or asks for it.
 func TestSendNoWrongFile(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	wrong := fileOf(12, []byte("abc"))
 	wrong.Verify = func(context.Context) error { return errors.New("the disk has changed it") }
 	a, b := newEnd(t, 1, "", func(c *Config) {

@@ -25,7 +25,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/transport"
@@ -209,7 +209,7 @@ func TestDeadLink(t *testing.T) {
 
 // A member that closes each connection is logged once.
 func TestTroubleIsLoggedOnce(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, do := range map[string]func(*net.TCPConn) error{
 		"breaks off": func(c *net.TCPConn) error { return errors.Join(c.SetLinger(0), c.Close()) },
 		"hangs up":   func(c *net.TCPConn) error { return c.Close() },

@@ -14,7 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 const takingOver = errtext.Peer + "this member still takes over etcd's data directory"

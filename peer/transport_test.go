@@ -21,12 +21,12 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/pace"
+	"github.com/coordd/coordd/protocol/errcode"
 )
 
 // Append messages arrive complete and in order, at two followers.
@@ -209,7 +209,7 @@ func TestNewURLComesFirst(t *testing.T) {
 // Members of another cluster, and a member at the wrong address, are refused. Both ends log this
 // once.
 func TestStrangersAreRefused(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, x := range map[string]struct {
 		opt  options
 		id   uint64 // the id that a uses for b
@@ -296,7 +296,7 @@ func wantForwardingRefused(t *testing.T, e *end, to uint64, reason string) {
 
 // The stream of a member that is refused from now on ends with the next frame.
 func TestAdmitEndsStream(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	var removed atomic.Bool
 	a := newEnd(t, 1, "")
 	b := newEnd(t, 2, "", func(c *Config) {

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/hangup"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // connection is what the proxy knows about the connection of a client.

@@ -22,7 +22,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -74,7 +74,7 @@ func TestReadAfterEvent(t *testing.T) {
 
 // A client that does not complete its handshake is disconnected. Otherwise it would delay the end of the proxy.
 func TestIncompleteHandshake(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	conn, err := net.Dial("tcp", serve(t, []*embed.Node{testnode.Start(t)}, nil))
 	must.OK(t, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Bounds of feeds.
@@ -300,7 +300,7 @@ func (f *feed) remove() {
 }
 
 // wake wakes the pump.
-func (f *feed) wake() { wakeup.Send(f.room) }
+func (f *feed) wake() { clock.Wake(f.room) }
 
 // pump reads the watch of the cluster until the feed is closed.
 func (f *feed) pump() {

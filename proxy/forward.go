@@ -20,8 +20,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	txncheck "github.com/coordd/coordd/apply/check"
-	"github.com/coordd/coordd/internal/base/idempotency"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 // handle serves each call of a client. gRPC calls it for all methods, since the proxy registers no services for them.
@@ -220,13 +219,13 @@ func (p *Proxy) outgoing(ctx context.Context, req any) context.Context {
 			out = metadata.AppendToOutgoingContext(out, key, v[0])
 		}
 	}
-	for _, key := range idempotency.Received(ctx) {
+	for _, key := range protocol.DecodeIdempotencyKey(ctx) {
 		out = metadata.AppendToOutgoingContext(out, headers.IdempotencyKey, key)
 	}
 	if needsLeader(req) || len(metadata.ValueFromIncomingContext(ctx, protocol.RequireLeader)) > 0 {
 		out = metadata.AppendToOutgoingContext(out, protocol.RequireLeader, "true")
 	}
-	return idempotency.Sendable(out)
+	return protocol.EncodeIdempotencyKey(out)
 }
 
 // needsLeader reports whether a member needs a leader to answer a request.

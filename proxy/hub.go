@@ -14,8 +14,8 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/protocol"
 )
 
 // errTokenEnded ends the streams of clients whose token the cluster no longer accepts for a watch that runs already.
@@ -130,7 +130,7 @@ const checkTimeout = 10 * time.Second
 
 // withCheckTimeout returns a context that ends after checkTimeout, not counting the time in which the proxy waits for DNS.
 func withCheckTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return nettimeout.WithTimeoutFor(ctx, time.Now(), checkTimeout, nettimeout.AnyName)
+	return dial.WithTimeoutFor(ctx, time.Now(), checkTimeout, dial.AnyName)
 }
 
 // current returns the header of a response of the cluster. It returns an error if the caller may not read the range of

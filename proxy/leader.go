@@ -13,8 +13,8 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 const (
@@ -81,7 +81,7 @@ func (l *leaderWatch) run(ctx context.Context) {
 			l.endAll(cause)
 			since, cause = time.Now(), errs.ErrUnreachable
 		}
-		_ = backoff.Sleep(ctx, leaderRetry) // the loop ends with ctx
+		_ = clock.Sleep(ctx, leaderRetry) // the loop ends with ctx
 	}
 }
 

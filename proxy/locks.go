@@ -20,9 +20,9 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/hangup"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 const (
@@ -123,7 +123,7 @@ func (p *Proxy) release(o owner) {
 }
 
 // releaseRetries bounds the waits between the attempts of release.
-var releaseRetries = backoff.Policy{Min: 20 * time.Millisecond, Max: time.Second}
+var releaseRetries = clock.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
 // mayPass reports whether an error can go away by itself.
 func mayPass(err error) bool {

@@ -20,9 +20,9 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/memnet"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy"
 )
 
@@ -39,7 +39,7 @@ func newLockClient(t *testing.T, upstream ...grpc.DialOption) *lockClient {
 	upstream = append(upstream, grpc.WithContextDialer(n.Dialer()))
 	p, err := proxy.New(proxy.Config{Endpoints: []string{"http://node:2379"}, Client: []client.Option{client.WithGRPC(upstream...)}})
 	must.OK(t, err)
-	var network memnet.Network
+	var network transport.MemoryNetwork
 	ln, err := network.Listen("proxy:1")
 	must.OK(t, err)
 	go func() { _ = p.Serve(ln) }()

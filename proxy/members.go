@@ -14,7 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // registration is the value of a key with the address of a proxy, in the format of etcd's resolvers for gRPC.
@@ -47,7 +47,7 @@ func (p *Proxy) register(ctx context.Context) {
 			return
 		}
 		p.cfg.Logger.Warn("this proxy is not in the list of proxies; trying again", zap.Error(err))
-		_ = backoff.Sleep(ctx, registerRetry) // the next attempt returns when ctx has ended
+		_ = clock.Sleep(ctx, registerRetry) // the next attempt returns when ctx has ended
 	}
 }
 

@@ -14,12 +14,10 @@ import (
 
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/profiles"
-	"github.com/coordd/coordd/internal/base/web"
-	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/protocol/errtext"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 // Times of health checks.
@@ -39,9 +37,9 @@ func (p *Proxy) pages(metrics prometheus.Gatherer) http.Handler {
 		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { gateway.Refuse(w, errNoGateway) })
 	}
 	if p.cfg.Pprof {
-		profiles.Register(mux)
+		gateway.RegisterProfiles(mux)
 	}
-	return web.Access{}.Guard(mux, p.monitoring(metrics))
+	return gateway.Access{}.Guard(mux, p.monitoring(metrics))
 }
 
 // monitoring returns a new mux with the metrics and the health checks.
@@ -70,7 +68,7 @@ func (p *Proxy) monitoring(metrics prometheus.Gatherer) *http.ServeMux {
 
 // unhealthy returns the reason why the cluster cannot serve clients, or "" if it can.
 func (p *Proxy) unhealthy(ctx context.Context) string {
-	ctx, cancel := nettimeout.WithTimeoutFor(ctx, time.Now(), healthTimeout, p.client.Endpoints()...)
+	ctx, cancel := dial.WithTimeoutFor(ctx, time.Now(), healthTimeout, p.client.Endpoints()...)
 	defer cancel()
 	before := p.hub.seen.Load()
 	resp, err := p.client.Get(ctx, "health", client.WithCountOnly())
@@ -87,7 +85,7 @@ func (p *Proxy) unhealthy(ctx context.Context) string {
 // reportHealth checks the cluster at an interval until ctx ends. It logs a warning when the cluster can no longer serve
 // clients, and a message when it can again.
 func (p *Proxy) reportHealth(ctx context.Context, interval time.Duration) {
-	for failing := false; ctx.Err() == nil; _ = backoff.Sleep(ctx, interval) { // the loop ends with ctx
+	for failing := false; ctx.Err() == nil; _ = clock.Sleep(ctx, interval) { // the loop ends with ctx
 		reason := p.unhealthy(ctx)
 		if ctx.Err() != nil || (reason != "") == failing {
 			continue

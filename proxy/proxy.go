@@ -21,11 +21,11 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/web"
-	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 // Config has the settings of a [Proxy]. Endpoints is required.
@@ -74,7 +74,7 @@ type Proxy struct {
 	keys *client.Client
 	conn grpc.ClientConnInterface // sends calls to the cluster, in the namespace
 	// dial connects to members to get their metrics.
-	dial    workdir.DialFunc
+	dial    userfile.DialFunc
 	methods map[string]*method
 	hub     *hub
 	leader  leaderWatch
@@ -127,7 +127,7 @@ func New(cfg Config) (*Proxy, error) {
 		health:  health.NewServer(),
 	}
 	p.conn = p.within(c.Conn())
-	p.dial = workdir.Current().Dialer(nettimeout.Dial)
+	p.dial = userfile.CurrentWorkDir().Dialer(dial.Dial)
 	p.leader.p = p
 	p.draining, p.drain = context.WithCancel(context.Background())
 	p.ctx, p.stop = context.WithCancel(context.Background())
@@ -156,7 +156,7 @@ func New(cfg Config) (*Proxy, error) {
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		BaseContext: func(ln net.Listener) context.Context {
-			return web.ListenerContext(p.draining, ln) // Close ends a profile early
+			return gateway.ListenerContext(p.draining, ln) // Close ends a profile early
 		},
 	}
 	p.wg.Go(func() { p.reportHealth(p.draining, healthInterval) })

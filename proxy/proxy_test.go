@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/proxy"
@@ -143,7 +143,7 @@ func TestWatch(t *testing.T) {
 
 // Many watchers at once get all events in order although their requests begin at different revisions.
 func TestSharedWatch(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	nodes := testnode.Cluster(t, 3, func(_ string, dial testnode.Dial) testnode.Dial { return dial })
 	address := serve(t, nodes, nil)
 	ctx := testnode.Context(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/protocol"
 )
 
 // In a cluster without writes, a new watch needs only one progress request, although earlier ones had no answer.

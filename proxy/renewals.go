@@ -16,8 +16,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -188,11 +187,11 @@ func (r *renewals) leave(c *renewer) {
 }
 
 // signal wakes the sender.
-func (r *renewals) signal() { wakeup.Send(r.wake) }
+func (r *renewals) signal() { clock.Wake(r.wake) }
 
 // run keeps a stream to the cluster until ctx ends.
 func (r *renewals) run(ctx context.Context) {
-	wait := backoff.Policy{Min: 50 * time.Millisecond, Max: time.Second}
+	wait := clock.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for failures := 0; ctx.Err() == nil; failures++ {
 		answered, err := r.serve(ctx)
 		if answered {

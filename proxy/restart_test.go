@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -53,7 +53,7 @@ func (r *replaceable) replace(n *embed.Node) {
 // If members start again without data, and so with lower revisions, new watches get all events, old ones end, and no
 // answer is from the cache of before.
 func TestMembersWithoutData(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, first := range []string{"watch", "read", "health"} { // what notices it
 		t.Run(first, func(t *testing.T) {

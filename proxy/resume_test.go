@@ -14,13 +14,13 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // If the members or the proxy stop, streams end with errors after which etcd's client resumes them.
 func TestStreamsCanResume(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	n, ctx := testnode.Start(t), testnode.Context(t)
 	p, address, served := begin(t, []*embed.Node{n}, nil)

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/common/model"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // Bounds for the metrics of one member.
@@ -48,7 +48,7 @@ func (p *Proxy) withMember(ctx context.Context, own prometheus.Gatherer) prometh
 
 // scrape returns the metrics of the member at an endpoint, by name.
 func (p *Proxy) scrape(ctx context.Context, endpoint string) (map[string]*dto.MetricFamily, error) {
-	ctx, cancel := nettimeout.WithTimeout(ctx, scrapeTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	network, address, url := locate(endpoint, p.cfg.MetricsTLS != nil)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -24,7 +24,7 @@ func memberClient(t *testing.T, n *embed.Node, opts ...client.Option) *client.Cl
 
 // A request that is too large or too deep has no unknown outcome, whichever limit it exceeds.
 func TestTooLargeIsRefused(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	n, ctx := testnode.Start(t), testnode.Context(t)
 	nodes, generous := []*embed.Node{n}, client.WithMaxSendBytes(10<<20)
 	for name, c := range map[string]*client.Client{

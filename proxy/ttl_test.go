@@ -12,13 +12,13 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // Watchers share the event of an expired key, but only those that ask get its mark.
 func TestExpiredMark(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ctx, address := testnode.Context(t), serve(t, []*embed.Node{testnode.Start(t)}, nil)
 	c := connect(t, address)
 	testnode.AwaitLeaseLevel(t, c)

@@ -19,9 +19,9 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -368,7 +368,7 @@ func (s *stream) enqueue(w *watcher) {
 	}
 	w.queued = true
 	s.ready = append(s.ready, w)
-	wakeup.Send(s.wake)
+	clock.Wake(s.wake)
 }
 
 // dequeue returns the next watcher that has something to read, or nil if there is none.
@@ -443,7 +443,7 @@ func (h *hub) forget(w *watcher) {
 		}
 	}
 	h.leave(w)
-	wakeup.Send(w.stream.wake) // the sender may be holding back the last response
+	clock.Wake(w.stream.wake) // the sender may be holding back the last response
 }
 
 // end ends a watcher with a last response, to which it adds the id. h.mu is held.

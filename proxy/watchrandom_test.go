@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 var watchSeeds = flag.Uint64("watch.seeds", 0, "number of seeds of the tests with random watches; 0 = 5, or 1 with -short")
@@ -28,13 +28,13 @@ func TestRandomWatchesAtMembers(t *testing.T) { randomWatches(t, false) }
 
 // randomWatches runs the seeds. A seed determines the calls and the faults, but not the order of goroutines.
 func randomWatches(t *testing.T, proxied bool) {
-	first, seeds := testseed.Or(t, 0), uint64(5)
+	first, seeds := testenv.SeedOr(t, 0), uint64(5)
 	if testing.Short() {
 		seeds = 1
 	}
 	for i := range cmp.Or(*watchSeeds, seeds) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { newWatchRun(t, testseed.Or(t, first+i), proxied).run() })
+			synctest.Test(t, func(t *testing.T) { newWatchRun(t, testenv.SeedOr(t, first+i), proxied).run() })
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "run TestChaos with this seed only")
@@ -136,7 +136,7 @@ func (x *chaos) meaningful() bool {
 
 func (x *chaos) run() {
 	defer x.close()
-	for range testseed.Until(x.t, 1500, "a repeated proposal, 20 reads and 100 acknowledged proposals", x.meaningful) {
+	for range testenv.SeedsUntil(x.t, 1500, "a repeated proposal, 20 reads and 100 acknowledged proposals", x.meaningful) {
 		x.step()
 		time.Sleep(time.Duration(x.rng.Int64N(int64(2 * testTick))))
 	}

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/pkg/advice"
 	"github.com/coordd/coordd/wal"
 )
 

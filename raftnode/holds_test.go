@@ -19,7 +19,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func constant(n int64) func() int64 { return func() int64 { return n } }
@@ -359,7 +359,7 @@ func TestUnreadableSegmentCostsOnlyASnapshot(t *testing.T) {
 
 // A leader reads a bounded number of bytes ahead of a member, and does not wait for heartbeats to send them.
 func TestReadAheadIsBounded(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	holdTest(t, func(t *testing.T, h *holding) {
 		for i := range 24 {
 			h.propose(h.lead, fmt.Sprint(i, strings.Repeat("x", 1<<20)))

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // inbox collects the work of the drive loop. Any goroutine may call its methods. None of them waits
@@ -53,7 +53,7 @@ func newInbox(maxProps, maxMessages int) *inbox {
 	}
 }
 
-func (b *inbox) signal() { wakeup.Send(b.wake) }
+func (b *inbox) signal() { clock.Wake(b.wake) }
 
 // swap returns the collected work. The inbox continues with spare, which must have been reset.
 func (b *inbox) swap(spare work) work {

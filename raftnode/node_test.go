@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // A sole voter becomes the leader without waiting for an election timeout.
@@ -265,7 +265,7 @@ func TestProposalsWaitForLeader(t *testing.T) {
 // While the apply loop is too slow, proposals wait, until the queue is full and Propose returns an
 // error. When the apply loop continues, all queued proposals are applied.
 func TestBackPressure(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		defer c.close()

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Compact removes entries that are no longer needed, from memory and from the WAL. index is the
@@ -134,7 +134,7 @@ func (n *Node) tickHolds() {
 		return
 	}
 	if n.mem.floor.Index < max(n.loop.released, n.mem.base()) || n.cfg.Log.HeldBytes() > 0 {
-		wakeup.Send(n.review)
+		clock.Wake(n.review)
 	}
 }
 

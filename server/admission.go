@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
+	"github.com/coordd/coordd/server/admission"
 )
 
 // newAdmission returns the part that admits this member to its cluster.

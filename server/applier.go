@@ -7,13 +7,13 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
-	"github.com/coordd/coordd/server/internal/request/proposal"
+	"github.com/coordd/coordd/server/applyloop"
+	"github.com/coordd/coordd/server/health"
+	"github.com/coordd/coordd/server/request"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -36,7 +36,7 @@ func (n *Node) newHub(authorizer *authorizer) *watch.Hub {
 func (n *Node) newApplier(
 	raftNode *raftnode.Node,
 	hub *watch.Hub,
-	proposer *proposal.Proposer,
+	proposer *request.Proposer,
 	withdrawal *health.Withdrawal,
 ) *applyloop.Loop {
 	n.data.Restore = n.cfg.restoreAdvice()

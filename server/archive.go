@@ -9,12 +9,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/server/internal/archiver"
+	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/protocol/errcode"
+	"github.com/coordd/coordd/server/backup"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // ArchiveConfig describes the continuous archive of a cluster. Package embed creates it.
 type ArchiveConfig struct {
 	Archive *archive.Archive // nil = none
-	archiver.Policy
+	backup.ArchivePolicy
 	// Restore makes members that found a cluster begin with the newest state in the archive.
 	Restore bool
 	// RestoreRequired keeps such members from beginning empty. It needs Restore.
@@ -54,7 +54,7 @@ func (c ArchiveConfig) location() string {
 }
 
 // newArchiver returns the archiver, or nil if there is no archive.
-func (n *Node) newArchiver() *archiver.Archiver {
+func (n *Node) newArchiver() *backup.Archiver {
 	c := n.cfg.Archive
 	if c.Archive == nil {
 		return nil
@@ -63,14 +63,14 @@ func (n *Node) newArchiver() *archiver.Archiver {
 		n.lg.Warn("could not record the volume of the archive; trying again. Until then, a restart may overlook that "+
 			"the volume is not mounted: make the file writable, or list the volume in /etc/fstab", zap.Error(err))
 	})
-	return archiver.New(archiver.Options{
+	return backup.NewArchiver(backup.ArchiveOptions{
 		Archive:    c.Archive,
 		Member:     archivedMember{n},
 		Place:      archivedPlace{n},
 		ID:         n.id,
 		DataDir:    n.cfg.dir().Snap(),
 		UptimeFile: filepath.Join(n.cfg.dir().Member(), layout.ArchiveUptime),
-		Policy:     c.Policy,
+		Policy:     c.ArchivePolicy,
 		Limits:     n.data.File().Limits(),
 		Withhold:   c.Withhold,
 		Logger:     n.lg,
@@ -103,10 +103,10 @@ func (n *Node) archiveReport() *coorddpb.Archive {
 	r := n.archiver.Report()
 	r.Restores = n.cfg.Archive.Restore || n.cfg.Archive.RestoreRequired
 	r.MayBeginEmpty = n.cfg.Archive.Restore && !n.cfg.Archive.RestoreRequired
-	if level := n.FormatLevel(); level < formatlevel.Archive && r.Error == "" && n.Leader() == n.id {
+	if level := n.FormatLevel(); level < member.ArchiveLevel && r.Error == "" && n.Leader() == n.id {
 		r.BehindMs = time.Since(n.started).Milliseconds()
 		err := advice.Errorf(advice.ArchiveNeedsLevel, "the archive waits for format level %d, and the cluster has level %d",
-			formatlevel.Archive, level)
+			member.ArchiveLevel, level)
 		r.Error = err.Error()
 		r.ErrorKind = errcode.Of(err)
 		r.Verdict = &coorddpb.ArchiveVerdict{Problem: r.Error}

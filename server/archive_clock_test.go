@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 const (
@@ -61,7 +61,7 @@ func (c shiftedCluster) warned() bool {
 }
 
 func TestWrongClockDeletesNothingFromTheArchive(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, x := range map[string]struct {
 		first, then time.Duration
@@ -102,7 +102,7 @@ func TestWrongClockDeletesNothingFromTheArchive(t *testing.T) {
 // Nobody confirms the clock of the only voter, so it must not even trust a small step. But its uptime adds up, although
 // no single run lasts for the retention.
 func TestOnlyVoterDeletesByItsUptime(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, off := range []time.Duration{keptFor, 30 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestOnlyVoterDeletesByItsUptime(t *testing.T) {
 }
 
 func TestClockBehindWarnsWithoutRetention(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newShiftedCluster(t, 1, 0)

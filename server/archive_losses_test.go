@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // hidingStore lists no logs while hides is set.
@@ -33,7 +33,7 @@ func (s *hidingStore) List(ctx context.Context, folder, after string) iter.Seq2[
 
 // Each new snapshot makes a restore complete for a moment, but the next write is hidden again.
 func TestRecurringLossKeepsTheVerdictBad(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const review = time.Second

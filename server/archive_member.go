@@ -12,8 +12,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
@@ -22,12 +21,12 @@ import (
 // lentBytes is the size of the entries that a member sends in one answer for the archive.
 const lentBytes = 1 << 20
 
-// archivedMember implements [archiver.Member].
+// archivedMember implements [backup.ArchiveMember].
 type archivedMember struct{ n *Node }
 
 func (m archivedMember) Leadership() (term uint64, vacant bool) {
 	st := m.n.raft.Status()
-	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < formatlevel.Archive ||
+	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < member.ArchiveLevel ||
 		m.n.data.Members().Version() == "" {
 		return 0, st.Leader == 0
 	}

@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/forming/lineage"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
-	"github.com/coordd/coordd/server/internal/archiver"
+	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/cluster/lineage"
+	"github.com/coordd/coordd/cluster/splitbrain"
+	"github.com/coordd/coordd/server/backup"
 )
 
-// archivedPlace implements [archiver.Place].
+// archivedPlace implements [backup.ArchivePlace].
 type archivedPlace struct{ n *Node }
 
 func (p archivedPlace) Origin() uint64 { return p.n.admitter.Origin.Get() }
@@ -37,13 +37,13 @@ func (p archivedPlace) Noted(successors []archive.Successor) {
 	p.n.admitter.Detector.Noted(all)
 }
 
-func (p archivedPlace) AwaitChoice(ctx context.Context) (archiver.Choice, bool) {
+func (p archivedPlace) AwaitChoice(ctx context.Context) (backup.ArchiveChoice, bool) {
 	detector := p.n.admitter.Detector
 	c := detector.AwaitChoice(ctx)
 	if c == nil {
-		return archiver.Choice{}, false
+		return backup.ArchiveChoice{}, false
 	}
-	return archiver.Choice{
+	return backup.ArchiveChoice{
 		Successor: c.Successor,
 		Time:      time.UnixMilli(c.UnixMs),
 		Settle: func(omitted []*archive.Window, declined string) {

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/recovery/rebuild"
 )
 
 // archivesTo gives all members the archive in dir.
@@ -41,7 +41,7 @@ func (c *cluster) archived() (origin uint64) {
 
 // A cluster is lost, and restored at another address. Then somebody makes a new cluster of an old disk.
 func TestRecoveryAfterRestoreInTheArchive(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	type step func(old, restored *cluster)
 	start := func(c *cluster) { c.ready(c.start(0)) }

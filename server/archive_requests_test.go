@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // meteredStore counts the calls of a store. A bucket makes one request for each, as long as listings have at most
@@ -108,7 +108,7 @@ func newMeteredCluster(t *testing.T, voters int) (*cluster, *meteredStore) {
 
 // A bucket charges for each request. With -v, this test prints what three voters cause.
 func TestArchiveRequests(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	const minutes = 5
 	for _, tc := range []struct {
@@ -150,7 +150,7 @@ func TestArchiveRequests(t *testing.T) {
 
 // The leader looks for a restored cluster every 5 s, unless its own cluster has been idle for a minute.
 func TestLooksForSuccessors(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, s := newMeteredCluster(t, 1)

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // typo is the retention of m1 in these tests.
@@ -69,7 +69,7 @@ func (c archivingCluster) deletions() []observer.LoggedEntry {
 }
 
 func TestArchiveKeepsLongestRetention(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const longest = 20 * time.Second
@@ -94,7 +94,7 @@ func TestArchiveKeepsLongestRetention(t *testing.T) {
 }
 
 func TestArchiveWaitsForVoters(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, hide := range map[string]func(archivingCluster){
 		"down": func(c archivingCluster) { c.stop(2) },
@@ -125,7 +125,7 @@ func TestArchiveWaitsForVoters(t *testing.T) {
 }
 
 func TestArchiveBesideVoterWithoutRetention(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, m3 := range map[string]time.Duration{"keeps everything": 0, "has no archive": -1} {
 		t.Run(name, func(t *testing.T) {

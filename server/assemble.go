@@ -12,16 +12,15 @@ import (
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/wait"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
-	"github.com/coordd/coordd/server/internal/cluster/boot"
-	"github.com/coordd/coordd/server/internal/cluster/leadership"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/observe/stall"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/admission"
+	"github.com/coordd/coordd/server/applyloop"
+	"github.com/coordd/coordd/server/boot"
+	"github.com/coordd/coordd/server/health"
+	"github.com/coordd/coordd/server/leader"
 )
 
 // newNode returns a node that has only its base: the settings, the opened files, and the state that the parts share.
-func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Watchdog) *Node {
+func newNode(cfg Config, store *boot.Storage, m *metrics, disks *health.DiskWatchdog) *Node {
 	now := time.Now()
 	id := store.Meta.MemberID
 	data := applyloop.NewState(store.Machine, id)
@@ -38,7 +37,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Watchdog)
 		ids:        idutil.New(uint16(id), now),
 		waits:      wait.New[apply.Result](),
 		jobs:       schedule.New(backgroundJobs),
-		leadership: leadership.NewTracker(),
+		leadership: leader.NewTracker(),
 		ending:     make(chan struct{}),
 		done:       make(chan struct{}),
 	}

@@ -10,10 +10,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/leaserights"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
-	"github.com/coordd/coordd/server/internal/request/cost"
-	"github.com/coordd/coordd/server/internal/request/readindex"
+	"github.com/coordd/coordd/server/applyloop"
+	"github.com/coordd/coordd/server/request"
 )
 
 // authorizer decides on this member whether callers may do something. The caller is that of the context,
@@ -26,7 +24,7 @@ type authorizer struct {
 }
 
 // newAuthorizer returns the part that checks permissions.
-func (n *Node) newAuthorizer(reads *readindex.Indexer) *authorizer {
+func (n *Node) newAuthorizer(reads *request.ReadIndexer) *authorizer {
 	return &authorizer{data: n.data, leader: n.Leader, wait: reads.Wait}
 }
 
@@ -69,7 +67,7 @@ func (a *authorizer) mayPropose(ctx context.Context, req *requestpb.InternalRaft
 		return err
 	}
 	return a.Allow(ctx, func(st *auth.State, c auth.Caller) error {
-		v := leaserights.View{Users: st, Caller: c, Leases: a.data.Leases()}
+		v := apply.LeaseRights{Users: st, Caller: c, Leases: a.data.Leases()}
 		if err := apply.Check(st, c, v.Leases, req); err != nil {
 			return err
 		}
@@ -83,9 +81,9 @@ func (a *authorizer) awaitLeases(ctx context.Context, req *requestpb.InternalRaf
 	if !st.Enabled {
 		return nil
 	}
-	v := leaserights.View{Users: st, Caller: auth.FromContext(ctx), Leases: a.data.Leases()}
+	v := apply.LeaseRights{Users: st, Caller: auth.FromContext(ctx), Leases: a.data.Leases()}
 	lacks := false
-	cost.EachPut(req, func(put *rpcpb.PutRequest) {
+	request.EachPut(req, func(put *rpcpb.PutRequest) {
 		lacks = lacks || put.GetLease() != 0 && v.Lacks(put.GetLease())
 	})
 	if !lacks {
@@ -95,11 +93,11 @@ func (a *authorizer) awaitLeases(ctx context.Context, req *requestpb.InternalRaf
 }
 
 // mayUseEmptyLeases returns an error if req takes a lease without keys from its owner.
-func mayUseEmptyLeases(v leaserights.View, req *requestpb.InternalRaftRequest) (err error) {
+func mayUseEmptyLeases(v apply.LeaseRights, req *requestpb.InternalRaftRequest) (err error) {
 	if req.LeaseRevoke != nil {
 		return v.MayRevoke(req.LeaseRevoke.GetID())
 	}
-	cost.EachPut(req, func(put *rpcpb.PutRequest) {
+	request.EachPut(req, func(put *rpcpb.PutRequest) {
 		if err == nil && put.GetLease() != 0 {
 			err = v.MayAttach(put.GetLease(), put.GetKey())
 		}

@@ -14,13 +14,13 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The power fails at each change of a file during an automatic rejoin. The next start completes it, although the flags
 // of the member would found a cluster.
 func TestPowerCutDuringAutoRejoin(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -68,7 +68,7 @@ func TestPowerCutDuringAutoRejoin(t *testing.T) {
 // An automatic rejoin continues under another leader, after the first one has made only some of its changes. It also
 // continues if the files are intact again, since the cluster may have removed the old id.
 func TestAutoRejoinUnderAnotherLeader(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, members := range map[string]int{
 		"new member added": 4, "old member removed": 3, "new member added, files intact": 4, "old member removed, files intact": 3,

@@ -22,13 +22,13 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // None of these members rejoins, or changes its files or the cluster.
 func TestNoAutoRejoin(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	failReads := func(err error) func(c *cluster) {
 		return func(c *cluster) {
@@ -109,7 +109,7 @@ func (c *cluster) removeAt(i int) {
 
 // A damaged clone never takes the place of its original, whether that runs or not.
 func TestDamagedCloneStays(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := written(t, 3)
@@ -135,7 +135,7 @@ func TestDamagedCloneStays(t *testing.T) {
 
 // If all members are damaged, they wait with their files. When a quorum is repaired, the rest rejoins.
 func TestAllMembersDamaged(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newForming(t, 3)
@@ -187,7 +187,7 @@ func TestSingleDamagedMemberExits(t *testing.T) {
 
 // One wrong read, and damage of a file that the member can do without, cost it neither its id nor its files.
 func TestHarmlessFaults(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := written(t, 3)

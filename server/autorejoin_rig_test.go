@@ -15,10 +15,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/disk/oldfiles"
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/pkg/advice"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -67,7 +67,9 @@ func (c *cluster) files(i int) map[string]uint32 {
 }
 
 // oldFiles returns the directories in which member i keeps its old files.
-func (c *cluster) oldFiles(i int) oldfiles.Set { return oldfiles.Of(vfs.OS(), c.cfgs[i].dir()) }
+func (c *cluster) oldFiles(i int) datadir.OldSet {
+	return datadir.OldFilesOf(vfs.OS(), c.cfgs[i].dir())
+}
 
 // admit lets the damaged member i get its new id and files, and stops it before it has caught up.
 func (c *cluster) admit(i int) {

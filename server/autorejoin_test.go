@@ -10,14 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/disk/oldfiles"
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // A member rejoins after each kind of damage, and keeps its old files.
 func TestAutoRejoinAfterDamage(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	zero := func(b []byte) []byte { clear(b[:min(512, len(b))]); return b }
 	for name, harm := range map[string]func(c *cluster){
@@ -83,7 +83,7 @@ func TestAutoRejoinAfterOutdatedDataFile(t *testing.T) {
 
 // A member rejoins in its role with all kinds of settings. Each setup returns the index of that member.
 func TestAutoRejoinWithSettings(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	addLearner := func(replica bool) func(t *testing.T) (*cluster, int) {
 		return func(t *testing.T) (*cluster, int) {
@@ -137,7 +137,7 @@ func TestAutoRejoinWithSettings(t *testing.T) {
 
 // A member without any stored address finds its cluster by its callers.
 func TestAutoRejoinByCallers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -152,7 +152,7 @@ func TestAutoRejoinByCallers(t *testing.T) {
 }
 
 func TestTwoOfFiveAutoRejoin(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := written(t, 5)
@@ -172,7 +172,7 @@ func TestTwoOfFiveAutoRejoin(t *testing.T) {
 
 // The member reports its old files, and stops at another damage until they are gone.
 func TestSecondDamage(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := written(t, 3)
@@ -212,7 +212,7 @@ func TestSecondDamage(t *testing.T) {
 // The old files cannot be removed before the member has caught up, even if an earlier automatic rejoin has left its
 // mark.
 func TestOldFilesStayUntilCaughtUp(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := written(t, 3)
@@ -224,7 +224,7 @@ func TestOldFilesStayUntilCaughtUp(t *testing.T) {
 		c.stop(1)
 		c.start(2)
 		time.Sleep(10 * time.Second)
-		if _, err := c.oldFiles(2).Remove(); !errors.Is(err, oldfiles.ErrNotCaughtUp) || c.nodes[2].report(false).DamagedRemovable {
+		if _, err := c.oldFiles(2).Remove(); !errors.Is(err, datadir.ErrNotCaughtUp) || c.nodes[2].report(false).DamagedRemovable {
 			t.Fatalf("the files of a member without data can be removed: %v", err)
 		}
 		c.start(0)

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -18,7 +18,7 @@ func (c *cluster) storeField(i int, id uint64, bucket backend.Bucket, key, value
 
 // A member rejoins if it cannot decode a field, unless the file has a newer format. Package apply tests all fields.
 func TestAutoRejoinAfterUndecodableField(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for key, bucket := range map[string]backend.Bucket{
 		"lease": backend.BucketLease, "clusterVersion": backend.BucketCluster, backend.MetaScheduledCompactRev: backend.BucketMeta,

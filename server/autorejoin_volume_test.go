@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -42,7 +42,7 @@ func overOldCopy(t *testing.T, ofWAL bool) (c *cluster, toggle func()) {
 
 // A member serves after each change of its mounts, under an id that has never run before.
 func TestVolumeComesAndGoes(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, ofWAL := range map[string]bool{"WAL": true, "data directory": false} {
 		virtually(t, name, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestVolumeComesAndGoes(t *testing.T) {
 
 // The volume of the WAL appears at each stage of the rejoin that its absence has caused.
 func TestVolumeAppearsDuringAutoRejoin(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	interrupt := func(op simfs.Op, path string, after int) func(c *cluster) {
 		return func(c *cluster) {
@@ -113,7 +113,7 @@ func TestVolumeAppearsDuringAutoRejoin(t *testing.T) {
 
 // After an automatic rejoin, the WAL of another member is still refused.
 func TestForeignWALAfterAutoRejoin(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := written(t, 3)

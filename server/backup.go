@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/keytext"
 	"github.com/coordd/coordd/server/backup"
 )
 

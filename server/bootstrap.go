@@ -10,13 +10,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/cluster/boot"
+	"github.com/coordd/coordd/pkg/pace"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/server/boot"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )
@@ -27,12 +27,12 @@ func (c Config) anchored() Config {
 	if c.FS != nil {
 		return c
 	}
-	dir := workdir.Current()
+	dir := userfile.CurrentWorkDir()
 	c.DataDir = dir.Abs(c.DataDir)
 	c.WALDir = dir.Abs(c.WALDir)
 	c.Backup.Dir = dir.Abs(c.Backup.Dir)
-	c.realDataDir = workdir.Real(c.DataDir)
-	c.realWALDir = workdir.Real(c.WALDir)
+	c.realDataDir = userfile.RealPath(c.DataDir)
+	c.realWALDir = userfile.RealPath(c.WALDir)
 	return c
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/wal"
@@ -31,7 +31,7 @@ func openErr(t *testing.T, cfg Config) string {
 // If the disk fails at any point of the first start, the next start creates the member as if
 // nothing had happened.
 func TestFoundingCutShort(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for after := range 40 {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/retention"
+	"github.com/coordd/coordd/server/space"
 )
 
 // compactHistory compacts the history as configured, until ctx ends. It begins when the member is ready, so that a
@@ -17,10 +17,10 @@ func (n *Node) compactHistory(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	return retention.Run(ctx, n.cfg.AutoCompaction, retentionMember{n}, n.lg)
+	return space.AutoCompact(ctx, n.cfg.AutoCompaction, retentionMember{n}, n.lg)
 }
 
-// retentionMember implements [retention.Member].
+// retentionMember implements [space.CompactionMember].
 type retentionMember struct{ n *Node }
 
 func (m retentionMember) IsLeader() bool { return m.n.Leader() == m.n.id }

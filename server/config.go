@@ -12,22 +12,22 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/order"
-	"github.com/coordd/coordd/internal/forming/ownaddr"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/cluster/ownaddr"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/recovery/order"
 	"github.com/coordd/coordd/server/backup"
-	"github.com/coordd/coordd/server/internal/cluster/grayfailure"
-	"github.com/coordd/coordd/server/internal/data/scrub"
-	"github.com/coordd/coordd/server/retention"
+	"github.com/coordd/coordd/server/integrity"
+	"github.com/coordd/coordd/server/leader"
+	"github.com/coordd/coordd/server/space"
 )
 
 // Config is the configuration of a Node. Open validates it, and it does not change afterwards.
@@ -127,9 +127,9 @@ type Config struct {
 	// InitialCheck compares the rows of this member with those of the others before Open returns.
 	InitialCheck bool
 
-	AutoCompaction retention.Policy // history to keep when this member is the leader
-	Backup         backup.Policy    // snapshots that this member saves at intervals
-	Archive        ArchiveConfig    // continuous archive that this member writes when it is the leader
+	AutoCompaction space.Retention // history to keep when this member is the leader
+	Backup         backup.Policy   // snapshots that this member saves at intervals
+	Archive        ArchiveConfig   // continuous archive that this member writes when it is the leader
 	// Mistakes describe settings that evidently miss their purpose, each with its cure. They stop only a member that
 	// would found an empty cluster. Any other member serves, and reports them.
 	Mistakes []error
@@ -202,7 +202,7 @@ type Config struct {
 	// network reaches the other members. withNetwork sets it.
 	network peerNetwork
 	// flushes has the durations of the WAL's flushes. withDefaults sets it.
-	flushes *grayfailure.Flushes
+	flushes *leader.Flushes
 	// pacer makes bulk work yield to the WAL. withDefaults sets it.
 	pacer *pace.Pacer
 
@@ -216,14 +216,14 @@ type tuning struct {
 
 	stall                 time.Duration // limit of a write of the WAL
 	repair, quota, sample time.Duration
-	scrub                 scrub.Intervals
+	scrub                 integrity.ScrubIntervals
 	maxStoppedBytes       int
 }
 
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
 	c.pacer = new(pace.Pacer)
-	c.flushes = new(grayfailure.Flushes)
+	c.flushes = new(leader.Flushes)
 	c.Version = cmp.Or(c.Version, APIVersion)
 	c.VersionInterval = cmp.Or(c.VersionInterval, 5*time.Second)
 	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
@@ -244,7 +244,7 @@ func (c Config) withDefaults() Config {
 		c.WallClock = time.Now
 	}
 	if c.LookupHost == nil {
-		c.LookupHost = nettimeout.LookupHost
+		c.LookupHost = dial.LookupHost
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/applyloop"
 )
 
 // Contents computes checksums and opens snapshots of a member's data file. It belongs to a Node.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // clone returns a new member with a copy of the data directory of member i, which is stopped, and its flags but
@@ -56,7 +56,7 @@ func (c *cluster) reportsCopy(i, k int, runs bool) {
 
 // A copy that has met its original stays out while that is down, until an operator chooses it.
 func TestCopyStaysOut(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "old")
@@ -95,7 +95,7 @@ func TestCopyStaysOut(t *testing.T) {
 
 // A clone that starts while its original is down takes its place. The original returns, and an operator chooses it.
 func TestCopyStartsFirst(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "old")
@@ -117,7 +117,7 @@ func TestCopyStartsFirst(t *testing.T) {
 
 // Copies that replace all originals lack the later writes. They give these up only by a second order.
 func TestCopiesReplaceAllMembers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()
@@ -189,7 +189,7 @@ func TestCopyOpensNoStreams(t *testing.T) {
 }
 
 func TestKeepPeerURLs(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

@@ -15,15 +15,14 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/mvcc"
-	"github.com/coordd/coordd/server/internal/request/cost"
-	"github.com/coordd/coordd/server/internal/request/proposal"
+	"github.com/coordd/coordd/server/request"
 )
 
 // awaitTurn returns the cost of a write, as soon as its user may propose it. A deletion costs nothing. Unless there
 // is an error, the caller must end the turn when the write has its result.
-func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest) (cost.Cost, cost.Turn, error) {
+func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest) (request.Cost, request.Turn, error) {
 	if req.DeleteRange != nil {
-		return cost.Cost{}, cost.Turn{}, nil
+		return request.Cost{}, request.Turn{}, nil
 	}
 	user := auth.FromContext(ctx).User
 	c, turn, err := k.limiter.Await(ctx, costMember{k}, user, req, k.proposer.Timeout)
@@ -33,8 +32,8 @@ func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest
 
 // endTurn ends the turn of a write. If its caller has given up, the entry may still wait for the apply loop. Then the
 // turn lasts until this member has caught up, or for the request timeout.
-func (k *Keys) endTurn(ctx context.Context, turn cost.Turn) {
-	if turn == (cost.Turn{}) || ctx.Err() == nil {
+func (k *Keys) endTurn(ctx context.Context, turn request.Turn) {
+	if turn == (request.Turn{}) || ctx.Err() == nil {
 		turn.End()
 		return
 	}
@@ -64,7 +63,7 @@ func (k *Keys) unlessApplied(ctx context.Context, req *requestpb.InternalRaftReq
 	return cmp.Or(k.rehearse(ctx, &requestpb.InternalRaftRequest{Header: req.Header}, wasApplied), refusal)
 }
 
-// costMember implements [cost.Member].
+// costMember implements [request.CostMember].
 type costMember struct{ k *Keys }
 
 func (m costMember) ReadKeys(f func(*mvcc.Store) error) error { return m.k.data.ReadKeys(f) }
@@ -87,13 +86,13 @@ const standInBytes = 256
 
 // refuseEarly returns the error of a write for which there is no room, so that its values reach neither
 // the WAL nor the archive. It returns nil if the write is to be proposed.
-func (k *Keys) refuseEarly(ctx context.Context, req *requestpb.InternalRaftRequest, c cost.Cost) error {
+func (k *Keys) refuseEarly(ctx context.Context, req *requestpb.InternalRaftRequest, c request.Cost) error {
 	key := k.tightKey(req, c)
 	if key == nil {
 		return nil
 	}
 	id := req.Header.GetWrite()
-	if size := req.SizeVT() - proposal.IdentityBytes(req.Header); size > k.proposer.MaxBytes ||
+	if size := req.SizeVT() - request.IdentityBytes(req.Header); size > k.proposer.MaxBytes ||
 		id != nil && size <= standInBytes {
 		return nil
 	}
@@ -112,9 +111,9 @@ func (k *Keys) refuseEarly(ctx context.Context, req *requestpb.InternalRaftReque
 }
 
 // tightKey returns the key of a put in req for which there may be no room, or nil.
-func (k *Keys) tightKey(req *requestpb.InternalRaftRequest, c cost.Cost) (key []byte) {
+func (k *Keys) tightKey(req *requestpb.InternalRaftRequest, c request.Cost) (key []byte) {
 	full, quotas := k.data.Alarms().Active(rpcpb.AlarmType_NOSPACE), k.data.Quotas()
-	cost.EachPut(req, func(put *rpcpb.PutRequest) {
+	request.EachPut(req, func(put *rpcpb.PutRequest) {
 		if key == nil && (full || quotas.Tight(put.Key, c.Puts, c.Bytes)) {
 			key = put.Key
 		}
@@ -133,7 +132,7 @@ func (k *Keys) rehearse(
 	}
 	req = proto.CloneOf(req) // the apply loop may read it after this call
 	req.Header = cmp.Or(req.Header, new(requestpb.RequestHeader))
-	proposal.SetCaller(ctx, req.Header)
+	request.SetCaller(ctx, req.Header)
 	limited, cancel := context.WithTimeout(ctx, k.proposer.Timeout)
 	defer cancel()
 	err := k.contents.loop.Do(limited, func(m *apply.Machine) error { return cmp.Or(k.data.Trusted(), check(m, req)) })

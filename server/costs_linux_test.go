@@ -14,11 +14,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/outcome"
+	"github.com/coordd/coordd/apply/outcome"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testmount"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testwrites"
 )
 
@@ -40,11 +38,11 @@ func sendWrite(ctx context.Context, n *Node, r *requestpb.InternalRaftRequest) (
 
 // Whatever requests have filled the disk, a deletion and a compaction make room again.
 func TestWayOutOfFullDisk(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
-	seed, dir := testseed.Or(t, 0), testmount.Small(t, 96<<20)
+	seed, dir := testenv.SeedOr(t, 0), testenv.SmallMount(t, 96<<20)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		c.cfgs[0].DataDir, c.cfgs[0].MaxTxnKeys = filepath.Join(dir, "data"), 10_000_000

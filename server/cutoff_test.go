@@ -16,9 +16,9 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/health"
 )
 
 // muting names the members whose messages of Raft are lost.
@@ -59,7 +59,7 @@ func mutableCluster(t *testing.T) (c *cluster, lost *muting, leader, follower *N
 
 // A voter finds out that it is cut off, even without any client, and serves again afterwards.
 func TestCutOff(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for fault, want := range map[string]health.Contact{
 		"leader": health.CutOff, "follower": health.CutOff, "unheard": health.LeftOut, "deaf": health.LeftOut,

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/watch"
 )
@@ -77,7 +77,7 @@ func ifAmount(key, amount string) *rpcpb.TxnRequest {
 
 // Whatever meets the damage, the member refuses its clients at once, and one sound copy repairs it.
 func TestOneSoundCopyRepairs(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, meet := range map[string]func(*testing.T, *Node) error{
 		"read": func(t *testing.T, n *Node) error { return readAccount(t, n, "a") },
@@ -122,7 +122,7 @@ func TestOneSoundCopyRepairs(t *testing.T) {
 
 // The second damaged member gets no alarm, since no healthy majority would remain. It is repaired all the same.
 func TestTwoDamagedMembers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, how := range []string{"running", "stopped", "stopped without an index"} {
 		t.Run(how, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestTwoDamagedMembers(t *testing.T) {
 
 // The only sound member comes back when the others have given up waiting. It does not lead, and repairs them.
 func TestSoundFollowerRepairs(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run().withAccounts()
@@ -219,7 +219,7 @@ func TestLeaderElectedDuringRepair(t *testing.T) {
 
 // A member goes on voting if its data file cannot take a commit, and is repaired without a restart.
 func TestFileThatTakesNoCommit(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, harm := range map[string]func(path string) error{
 		"empty":       func(path string) error { return os.Truncate(path, 0) },
@@ -320,7 +320,7 @@ func TestEntryNeedsDamagedRowOfOnlyMember(t *testing.T) {
 // If all members are damaged, none takes the data of another one. Those without the alarm serve their sound keys. When
 // one of them is sound again, it repairs the others.
 func TestDamageOnAllMembers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run().withAccounts()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/applyloop"
 )
 
 // The copy of a defragmentation never replaces the data file that a snapshot has brought.

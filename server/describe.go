@@ -15,26 +15,25 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/disk/oldfiles"
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
-	"github.com/coordd/coordd/server/internal/observe/catchup"
-	"github.com/coordd/coordd/server/internal/observe/report"
-	"github.com/coordd/coordd/server/retention"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/protocol/errcode"
+	"github.com/coordd/coordd/server/admission"
+	"github.com/coordd/coordd/server/health"
+	"github.com/coordd/coordd/server/space"
 )
 
 // reporting is the state from which a member makes its report, besides that of its parts.
 type reporting struct {
-	samples    report.Samples
-	handshakes *report.Handshakes
-	catchUps   catchup.Tracker
+	samples    health.Samples
+	handshakes *health.Handshakes
+	catchUps   health.CatchUpTracker
 	// lastBackup is the outcome of the latest backup, or nil before the first.
 	lastBackup atomic.Pointer[backupAttempt]
 	// oldFiles describes the files that an automatic rejoin after damage has kept, see followOldFiles.
-	oldFiles atomic.Pointer[oldfiles.Summary]
+	oldFiles atomic.Pointer[datadir.OldSummary]
 	// leftBehind lists the read replicas that remain in the earlier cluster, see followFormerReplicas.
 	leftBehind atomic.Pointer[[]*coorddpb.FormerReplica]
 
@@ -62,7 +61,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 			Promoting: m.AutoPromote,
 		}
 		if uint64(m.ID) == n.id {
-			described.Report = n.report(report.IsRoutine(ctx))
+			described.Report = n.report(health.IsRoutine(ctx))
 		}
 		described.Member.IsReplica = m.IsReplica
 		d.Members = append(d.Members, described)
@@ -77,7 +76,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 		}
 		d.Members = append(d.Members, &coorddpb.MemberDescription{
 			Member: self,
-			Report: n.report(report.IsRoutine(ctx)),
+			Report: n.report(health.IsRoutine(ctx)),
 		})
 	}
 	for _, a := range n.data.Alarms().List() {
@@ -87,8 +86,8 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 			Compared: a.Until != 0,
 		})
 	}
-	report.Gather(ctx, ownCluster{n.transport, n.admitter}, d.Members)
-	d.AuthEnabled = report.Newest(d.Members).GetAuthEnabled()
+	health.GatherReports(ctx, ownCluster{n.transport, n.admitter}, d.Members)
+	d.AuthEnabled = health.NewestReports(d.Members).GetAuthEnabled()
 	return d
 }
 
@@ -128,7 +127,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 		Samples:              n.reporting.samples.List(),
 		Space: &coorddpb.Space{
 			QuotaBytes:     max(n.cfg.QuotaBytes, 0),
-			AutoCompaction: n.cfg.AutoCompaction != retention.Policy{},
+			AutoCompaction: n.cfg.AutoCompaction != space.Retention{},
 		},
 		Backups:           n.backups(),
 		ClientsAhead:      n.Keys.ahead.Report(),
@@ -184,7 +183,7 @@ func (n *Node) report(routine bool) *coorddpb.MemberReport {
 	for _, add := range additions {
 		add(r)
 	}
-	report.Clean(r)
+	health.CleanReport(r)
 	return r
 }
 
@@ -215,7 +214,7 @@ func (n *Node) slowLookup() *coorddpb.SlowLookup {
 			urls = append(urls, m.PeerURLs...)
 		}
 	}
-	d := nettimeout.System.Measure(urls...)
+	d := dial.System.Measure(urls...)
 	if d.Name == "" {
 		return nil
 	}
@@ -249,9 +248,9 @@ func (n *Node) connectReporting(peers Transport, admitter *admission.Controller)
 }
 
 // newHandshakes returns the part that tries new connections. Learners need none to each other.
-func (n *Node) newHandshakes(peers Transport, admitter *admission.Controller) *report.Handshakes {
+func (n *Node) newHandshakes(peers Transport, admitter *admission.Controller) *health.Handshakes {
 	t, ok := peers.(*peer.Transport)
-	return report.NewHandshakes(func() (ids []uint64) {
+	return health.NewHandshakes(func() (ids []uint64) {
 		for _, m := range n.data.Members().Members() {
 			if id := uint64(m.ID); ok && id != n.id && admitter.Connected(id) && (!m.IsLearner || !n.IsLearner()) {
 				ids = append(ids, id)

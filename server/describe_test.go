@@ -26,11 +26,11 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/embed/inproc"
-	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -103,7 +103,7 @@ func (c *cluster) tryPut(n *Node) func() {
 
 // A member with a hanging disk describes the cluster, and so do the others.
 func TestDescribeHangingDisk(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for _, disk := range []string{"WAL", "data file"} {
@@ -183,7 +183,7 @@ func TestDescribeStuckApplyLoop(t *testing.T) {
 
 // A restart of the sender ends a transfer that is stuck.
 func TestDescribeStuckTransfer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, away := behind(t)
@@ -257,7 +257,7 @@ func TestDescribeMemberNotReady(t *testing.T) {
 // A member with a certificate of another authority runs. The advice of both sides is to correct the files, which needs no
 // restart.
 func TestDescribeRefusedCertificate(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c, ca, dirs := sampled(newCluster(t, 3)), testcert.New(t), make([]string, 3)
 	for i := range c.cfgs {
@@ -373,7 +373,7 @@ func holdApplyLoop(t *testing.T, n *Node) (free func()) {
 
 // A member that serves nothing yet has no room for its snapshot. The others say so, until somebody makes room.
 func TestDescribeNoRoomForSnapshot(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, away := behind(t)

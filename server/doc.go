@@ -22,8 +22,8 @@
 //	Contents              reads the whole data file: checksums and snapshots (contents.go)
 //	access.Access         verifies the credentials of callers (users.go)
 //	authorizer            decides on this member what callers may do (authorizer.go)
-//	proposal.Proposer     replicates requests and returns their results
-//	readindex.Indexer     makes local reads linearizable
+//	request.Proposer     replicates requests and returns their results
+//	request.ReadIndexer     makes local reads linearizable
 //	applyloop.Loop        applies committed entries, and installs or replaces the data (applier.go)
 //	applyloop.State       lets the other parts read the data
 //
@@ -36,26 +36,26 @@
 //	membership            connects to the other members, and publishes this one (members.go)
 //	admission.Controller  lets Raft run when this member may take part, and stores its addresses (admission.go)
 //	admission.Failover    times the election after the process of the leader has ended
-//	leadership.Tracker    records the current leader
-//	leadership.Handover   transfers the leadership to another voter
-//	grayfailure.Detector  lets the fittest voter lead, and finds sick voters and links (grayfailure.go)
-//	snapshots             exchanges data files with other members, at the rate of a transfer.Pacer (snapshot.go)
+//	leader.Tracker    records the current leader
+//	leader.Handover   transfers the leadership to another voter
+//	leader.GrayDetector  lets the fittest voter lead, and finds sick voters and links (grayfailure.go)
+//	snapshots             exchanges data files with other members, at the rate of a peer.TransferPacer (snapshot.go)
 //
 // These look after the data:
 //
 //	space.Quota           enforces the quota of the data file (space.go)
 //	space.Defragmenter    returns free space of the data file to the file system (space.go)
-//	quotacount.Counter    counts the bytes of prefixes with a quota while this member is the leader (quotas.go)
+//	space.QuotaCounter    counts the bytes of prefixes with a quota while this member is the leader (quotas.go)
 //	retention             compacts the history automatically (compaction.go)
 //	integrity.Checker     compares the data of the members while this member is the leader (integrity.go)
-//	scrub.Scrubber        finds data that have changed on the disk
-//	repair.Repairer       replaces the data of this member if they are wrong (integrity.go)
+//	integrity.Scrubber        finds data that have changed on the disk
+//	integrity.Repairer       replaces the data of this member if they are wrong (integrity.go)
 //	backup                saves snapshots at intervals (backup.go)
-//	archiver.Archiver     writes the continuous archive while this member is the leader (archive.go)
+//	backup.Archiver     writes the continuous archive while this member is the leader (archive.go)
 //
 // These observe the member:
 //
-//	stall.Watchdog        finds disks that hang (health.go)
+//	health.DiskWatchdog        finds disks that hang (health.go)
 //	health.State          decides what the member serves and reports (health.go)
 //	health.Monitor        passes changes of that state to watches, waiting requests and the program
 //	reporting             describes this member, and collects the reports of the others (describe.go)
@@ -81,7 +81,7 @@
 // answers only the questions of others in the same state.
 //
 // A member without data may be new, or it may have lost its files. In the second case it must not
-// vote again. So it asks the other members before its Raft runs, see package internal/forming/splitbrain.
+// vote again. So it asks the other members before its Raft runs, see package cluster/splitbrain.
 //
 // The same package quarantines a member if another cluster has taken its place, or if it is a copy.
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/lease"
 )
 
@@ -36,7 +36,7 @@ func implicitLease(t *testing.T, n *Node, ttl int64) int64 {
 
 // A lease ends, and its id is granted again, just before the leader's entry about the old lease.
 func TestNewLeaseWithOldIDKeepsItsTime(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, x := range map[string]struct {
 		ttl      int64
@@ -96,7 +96,7 @@ func TestGrantOfImplicitLeaseNeedsNoEntry(t *testing.T) {
 
 // The leader changes at the worst time, just before the lease of a dead holder would expire.
 func TestChangeOfLeaderDelaysLockByOneTTL(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	const ttl = 3 * time.Second
 	for _, how := range []string{"handover", "quick election", "silent leader", "ordinary election"} {

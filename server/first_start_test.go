@@ -16,10 +16,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/server/backup"
 )
 
@@ -32,7 +32,7 @@ type bucket struct {
 
 func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[archive.Object, error] {
 	for b.down.Load() {
-		if err := backoff.Sleep(ctx, time.Second); err != nil {
+		if err := clock.Sleep(ctx, time.Second); err != nil {
 			return func(yield func(archive.Object, error) bool) { yield(archive.Object{}, err) }
 		}
 	}
@@ -161,7 +161,7 @@ func abort(starts []*firstStart) {
 
 // inEachForm runs a test for three members with --join, for three with etcd's flags, and perhaps for a lone member.
 func inEachForm(t *testing.T, alone bool, test func(t *testing.T, c *cluster, all []int)) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	run := func(name string, newOne func(*testing.T, int) *cluster, all ...int) {
 		t.Run(name, func(t *testing.T) {
@@ -270,7 +270,7 @@ func TestOneMemberJoinsWhileTheBucketIsDown(t *testing.T) {
 
 // The late member finds the others down, and keeps asking.
 func TestLateMemberWaitsForALeader(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -316,7 +316,7 @@ func (c *cluster) restoring() {
 
 // The snapshots neither have later writes than the archive, nor, at the second loss, all belong to its last cluster.
 func TestWaitingMembersGetBackupRestore(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newForming(t, 3)
@@ -343,7 +343,7 @@ func TestWaitingMembersGetBackupRestore(t *testing.T) {
 
 // The archive is behind a snapshot of one member, and then it is even empty.
 func TestAutomaticRestoreWaitsForALaterSnapshot(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, newOne := range map[string]func(*testing.T) (*cluster, []int){
 		"join":  func(t *testing.T) (*cluster, []int) { return newForming(t, 3), []int{0, 1, 2} },

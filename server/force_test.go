@@ -16,7 +16,7 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -46,7 +46,7 @@ func (c *cluster) stopAll() {
 // A member without the others becomes a cluster of its own, which can grow again. As long as the setting
 // remains, it has no further effect. It can be used again after a start without it.
 func TestForceNewCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()
@@ -148,7 +148,7 @@ func TestForceKeepsWholeLog(t *testing.T) {
 // If the disk fails at any point, the next start with the setting completes the change. A start without
 // it finds the old cluster or the new one, and nothing in between. The new one has ended the sessions.
 func TestForceCutShort(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2).run()

@@ -13,19 +13,19 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/cluster/restored"
+	"github.com/coordd/coordd/cluster/splitbrain"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/keytext"
 	"github.com/coordd/coordd/server/membership"
 )
 
 // blank returns the id of the member without data at a peer URL.
 func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
-	ctx, cancel := nettimeout.WithTimeout(ctx, n.cfg.requestTimeout())
+	ctx, cancel := dial.WithTimeout(ctx, n.cfg.requestTimeout())
 	defer cancel()
 	r, err := n.cfg.network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{})
 	switch {

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/membership"
@@ -58,7 +58,7 @@ func (c *cluster) form(members ...int) {
 // Members that know only addresses found a cluster. A member that has lost its files takes its old
 // place again, whether it is the leader or not. So do members one after another, until all are replaced.
 func TestFormAndReplace(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newForming(t, 3)

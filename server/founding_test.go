@@ -22,7 +22,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
@@ -88,7 +88,7 @@ func TestWipedMemberTakesNoPart(t *testing.T) {
 
 // If all others in its configuration were replaced, such a member learns from those that call it what has happened.
 func TestWipedMemberWithOldConfiguration(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2).run()
@@ -109,7 +109,7 @@ func TestWipedMemberWithOldConfiguration(t *testing.T) {
 // A new cluster starts with a majority of its members. A late member takes part when a leader
 // confirms that it is new. Without a leader, it waits.
 func TestLateFounder(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -237,7 +237,7 @@ func (c *cluster) secure() {
 // the member serves its data when it returns, with the alarm. If its configuration does not list the others,
 // it learns of them because they call it. They need certificates for that.
 func TestReturnBesideAnotherCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, x := range map[string]struct {
 		listed bool
@@ -325,7 +325,7 @@ func TestClaimWithoutCertificate(t *testing.T) {
 
 // A cluster continues, and its members can restart, while members of another cluster call them.
 func TestStrangersDoNotStopCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()
@@ -358,7 +358,7 @@ func TestStrangersDoNotStopCluster(t *testing.T) {
 
 // A member ignores its own answer if the URLs of its peers lead to itself.
 func TestFounderThatFindsItself(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

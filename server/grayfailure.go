@@ -5,17 +5,16 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
-	"github.com/coordd/coordd/server/internal/cluster/grayfailure"
-	"github.com/coordd/coordd/server/internal/cluster/leadership"
-	"github.com/coordd/coordd/server/internal/request/readindex"
+	"github.com/coordd/coordd/server/admission"
+	"github.com/coordd/coordd/server/leader"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
+	"github.com/coordd/coordd/server/request"
 )
 
 // newGrayFailureDetector returns the part that lets the fittest voter lead.
-func (n *Node) newGrayFailureDetector(peers Transport, failover *admission.Failover) *grayfailure.Detector {
-	detector := grayfailure.New(grayfailure.Options{
+func (n *Node) newGrayFailureDetector(peers Transport, failover *admission.Failover) *leader.GrayDetector {
+	detector := leader.NewGrayDetector(leader.GrayOptions{
 		ID:              n.id,
 		Priority:        int64(n.cfg.LeaderPriority),
 		KeepSlowLeader:  n.cfg.KeepSlowLeader,
@@ -38,11 +37,11 @@ func (n *Node) newGrayFailureDetector(peers Transport, failover *admission.Failo
 func (n *Node) newHandover(
 	raftNode *raftnode.Node,
 	leases *lessor.Lessor,
-	reads *readindex.Indexer,
+	reads *request.ReadIndexer,
 	members *membership.Membership,
 	admitter *admission.Controller,
-) *leadership.Handover {
-	return &leadership.Handover{
+) *leader.Handover {
+	return &leader.Handover{
 		Raft:            raftNode,
 		Tracker:         n.leadership,
 		Leases:          leases,
@@ -57,13 +56,13 @@ func (n *Node) newHandover(
 	}
 }
 
-func (n *Node) grayFailureState() grayfailure.State {
+func (n *Node) grayFailureState() leader.GrayState {
 	if !n.admitter.TakesPart() || n.admitter.QuarantineReason() != "" {
-		return grayfailure.State{}
+		return leader.GrayState{}
 	}
 	st := n.raft.Status()
 	hanging, _ := n.disks.Hanging()
-	return grayfailure.State{
+	return leader.GrayState{
 		Voters:  n.data.Members().ConfState().GetVoters(),
 		Leader:  st.Leader,
 		Commit:  st.Commit,

@@ -6,8 +6,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/observe/stall"
+	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/server/membership"
 	"github.com/coordd/coordd/watch"
 )
@@ -67,19 +66,19 @@ func (n *Node) presence() health.State {
 //
 // Raft stands still during a write of the WAL, so the others have a new leader after two election timeouts. A commit
 // to the data file may be large, and at first nobody waits for it.
-func (c Config) watchDisks() (Config, *stall.Watchdog) {
+func (c Config) watchDisks() (Config, *health.DiskWatchdog) {
 	limit := cmp.Or(c.tuning.stall, max(2*time.Second, 2*c.electionTimeout()))
-	log := &stall.Disk{Name: "the disk with the WAL " + c.dir().WALDir(), Limit: limit}
-	data := &stall.Disk{Name: "the disk with the data file " + c.dir().Data(), Limit: 2 * limit}
+	log := &health.WatchedDisk{Name: "the disk with the WAL " + c.dir().WALDir(), Limit: limit}
+	data := &health.WatchedDisk{Name: "the disk with the data file " + c.dir().Data(), Limit: 2 * limit}
 	commit := c.CommitBy
 	c.FS = log.FS(c.FS)
 	c.CommitBy = func(write func() error) error { return data.Do(func() error { return commit(write) }) }
-	return c, &stall.Watchdog{Disks: []*stall.Disk{log, data}, Interval: c.Tick, Logger: c.Logger}
+	return c, &health.DiskWatchdog{Disks: []*health.WatchedDisk{log, data}, Interval: c.Tick, Logger: c.Logger}
 }
 
 // newRelief returns the part that asks the others whether they serve.
-func (n *Node) newRelief(peers Transport) stall.Relief {
-	return stall.Relief{
+func (n *Node) newRelief(peers Transport) health.Relief {
+	return health.Relief{
 		ID:      n.id,
 		Voters:  func() []uint64 { return n.data.Members().ConfState().GetVoters() },
 		Info:    peers.Info,

@@ -24,11 +24,11 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/httpapi"
-	"github.com/coordd/coordd/server/internal/data/scrub"
+	"github.com/coordd/coordd/server/integrity"
 	"github.com/coordd/coordd/server/rpc"
 	"github.com/coordd/coordd/watch"
 )
@@ -177,7 +177,7 @@ func TestAnswersDamagedAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		const often = 10 * time.Millisecond
-		c.cfgs[0].tuning.scrub = scrub.Intervals{Check: often, Scrub: often, Pause: often}
+		c.cfgs[0].tuning.scrub = integrity.ScrubIntervals{Check: often, Scrub: often, Pause: often}
 		n := c.run().nodes[0]
 		put(t, n, "other", strings.Repeat("some value", 500))
 		if err := n.applier.Flush(t.Context()); err != nil {
@@ -254,7 +254,7 @@ func writeUntil(t *testing.T, n *Node, done <-chan struct{}) {
 
 // A leader whose disk hangs names the disk, and leaves its office and its clients to the others until the disk works.
 func TestHangingDisk(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, disk := range []string{"WAL", "data file"} {
 		t.Run(disk, func(t *testing.T) {
@@ -298,7 +298,7 @@ func TestHangingDisk(t *testing.T) {
 
 // If no member is better off, each reports its disk and keeps its clients.
 func TestAllDisksHang(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, disk := range []string{"WAL", "data file"} {
 		t.Run(disk, func(t *testing.T) {
@@ -319,7 +319,7 @@ func TestAllDisksHang(t *testing.T) {
 
 // A member that refuses for its slowness is not ready, shows why, and serves the callers in its process.
 func TestAnswersOfSlowMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, plan := newCluster(t, 3), &simfs.Plan{}

@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/applyloop"
 )
 
 // defaultCatchUp is the default of Config.CatchUpEntries.

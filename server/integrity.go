@@ -8,11 +8,9 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server/applyloop"
 	"github.com/coordd/coordd/server/integrity"
-	"github.com/coordd/coordd/server/internal/cluster/leadership"
-	"github.com/coordd/coordd/server/internal/data/repair"
-	"github.com/coordd/coordd/server/internal/data/scrub"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/leader"
 )
 
 // newChecker returns the part that compares the data of the members.
@@ -34,8 +32,8 @@ func (n *Node) newChecker(peers Transport) *integrity.Checker {
 }
 
 // newScrubber returns the part that finds data that have changed on the disk.
-func (n *Node) newScrubber() *scrub.Scrubber {
-	return &scrub.Scrubber{
+func (n *Node) newScrubber() *integrity.Scrubber {
+	return &integrity.Scrubber{
 		Data:      n.data,
 		Intervals: n.cfg.tuning.scrub,
 		Pacer:     n.cfg.pacer,
@@ -44,8 +42,8 @@ func (n *Node) newScrubber() *scrub.Scrubber {
 }
 
 // newDataSource returns the part that sends the data file to members whose data are wrong.
-func (n *Node) newDataSource() *repair.Source {
-	return &repair.Source{
+func (n *Node) newDataSource() *integrity.RepairSource {
+	return &integrity.RepairSource{
 		Data:     n.data,
 		IsLeader: leaderView{n}.IsSelf,
 		Agreed:   n.agreedIndex,
@@ -58,9 +56,9 @@ func (n *Node) newDataSource() *repair.Source {
 func (n *Node) newRepairer(
 	applier *applyloop.Loop,
 	checker *integrity.Checker,
-	handover *leadership.Handover,
-) *repair.Repairer {
-	return &repair.Repairer{
+	handover *leader.Handover,
+) *integrity.Repairer {
+	return &integrity.Repairer{
 		Data:     n.data,
 		Loop:     applier,
 		Leader:   n.Leader,

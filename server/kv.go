@@ -16,15 +16,11 @@ import (
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/trace"
-	"github.com/coordd/coordd/server/internal/data/quotacount"
-	"github.com/coordd/coordd/server/internal/data/space"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
-	"github.com/coordd/coordd/server/internal/request/cost"
-	"github.com/coordd/coordd/server/internal/request/futurerev"
-	"github.com/coordd/coordd/server/internal/request/proposal"
-	"github.com/coordd/coordd/server/internal/request/readindex"
+	"github.com/coordd/coordd/server/applyloop"
+	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/server/lessor"
+	"github.com/coordd/coordd/server/request"
+	"github.com/coordd/coordd/server/space"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -33,9 +29,9 @@ import (
 type Keys struct {
 	data       *applyloop.State
 	authorizer *authorizer
-	reads      *readindex.Indexer
-	proposer   *proposal.Proposer
-	counter    *quotacount.Counter
+	reads      *request.ReadIndexer
+	proposer   *request.Proposer
+	counter    *space.QuotaCounter
 	space      *space.Quota
 	contents   *Contents
 	metrics    *metrics
@@ -43,18 +39,18 @@ type Keys struct {
 	room  uint64
 	times *leaseTimes
 
-	limiter    *cost.Limiter
+	limiter    *request.CostLimiter
 	maxTxnKeys int64
 
 	withdrawal *health.Withdrawal
 	// ahead finds clients whose revisions are far ahead of the cluster.
-	ahead *futurerev.Detector
+	ahead *request.FutureRevisions
 }
 
 // newKeys returns the part that reads and writes keys.
 func (n *Node) newKeys(
-	proposer *proposal.Proposer,
-	reads *readindex.Indexer,
+	proposer *request.Proposer,
+	reads *request.ReadIndexer,
 	authorizer *authorizer,
 	contents *Contents,
 	hub *watch.Hub,
@@ -72,14 +68,14 @@ func (n *Node) newKeys(
 		contents:   contents,
 		metrics:    n.metrics,
 		room:       n.cfg.OutcomeBytes,
-		limiter:    new(cost.Limiter),
+		limiter:    new(request.CostLimiter),
 		maxTxnKeys: int64(n.cfg.MaxTxnKeys),
 		withdrawal: withdrawal,
 		times: &leaseTimes{
 			minTTL:   leases.MinTTL,
 			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelTimeout) }),
 		},
-		ahead: &futurerev.Detector{
+		ahead: &request.FutureRevisions{
 			Revision: n.Revision,
 			Wait:     reads.Wait,
 			Watchers: hub.Future,

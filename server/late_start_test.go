@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/server/backup"
 )
 
 func inBubble(t *testing.T, test func(*testing.T)) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, test)
 }

@@ -12,14 +12,13 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/data/space"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/server/lessor"
+	"github.com/coordd/coordd/server/space"
 )
 
 // newLessor returns the part that manages the leases.
@@ -44,7 +43,7 @@ func (n *Node) newLessor(peers Transport) (*lessor.Lessor, error) {
 		Registerer:      n.cfg.Registerer,
 		Logger:          n.lg,
 		Trusted:         n.data.Trusted,
-		CanExpireMany:   func() bool { return n.data.Members().Level() >= formatlevel.BatchedExpiry },
+		CanExpireMany:   func() bool { return n.data.Members().Level() >= member.BatchedExpiryLevel },
 	})
 }
 
@@ -119,7 +118,7 @@ type Leases struct {
 func (l *Leases) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*rpcpb.LeaseGrantResponse, error) {
 	if r.GetName() != "" && l.keys.data.Members().Level() == member.FirstLevel {
 		if timeout := time.Until(l.keys.times.namesDue()); timeout > 0 {
-			if err := l.keys.awaitLevel(ctx, formatlevel.LeaseNames, timeout, nil); err != nil {
+			if err := l.keys.awaitLevel(ctx, member.LeaseNamesLevel, timeout, nil); err != nil {
 				return nil, err
 			}
 		}

@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/disk/nosync"
-	"github.com/coordd/coordd/server/internal/observe/report"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/server/health"
 )
 
 // Open starts a member. It opens or creates the data directory, connects to the other members and
@@ -33,7 +33,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	cfg = cfg.anchored().withDefaults()
 	cfg, disks := cfg.watchDisks()
-	cfg.FS = nosync.If(cfg.UnsafeNoFsync, cfg.FS) // the outermost wrapper, so that nosync.OS recognizes it
+	cfg.FS = vfs.NoSyncIf(cfg.UnsafeNoFsync, cfg.FS) // the outermost wrapper, so that vfs.NoSync recognizes it
 	cfg = cfg.withNetwork()
 
 	// 2. Lock and open the files, or create them, which may wait for other members. The parts need the ids and the
@@ -65,7 +65,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 
 // start starts all goroutines. The first error of one of them stops the node.
 func (n *Node) start() {
-	ctx, cancel := context.WithCancel(wakeup.InStep(context.Background()))
+	ctx, cancel := context.WithCancel(clock.InStep(context.Background()))
 	n.cancel = cancel
 	group, ctx := errgroup.WithContext(ctx)
 
@@ -118,7 +118,7 @@ func (n *Node) resign() {
 func (n *Node) beginStop() { n.cancel() }
 
 // stop runs once, when the context of the loops has ended.
-func (n *Node) stop(loops *errgroup.Group, runs *report.Runs) {
+func (n *Node) stop(loops *errgroup.Group, runs *health.Runs) {
 	// 1. Fail the requests that wait, because no loop will answer them.
 	close(n.ending)
 

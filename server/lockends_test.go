@@ -9,14 +9,14 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/server/lock"
 )
 
 // A member ends its Hold streams when its disk hangs, and when it needs a repair. Their locks are still held after it
 // has recovered.
 func TestLockOutlastsFaultOfItsMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, fault := range map[string]func(t *testing.T, n *Node, disk *stuckDisk){
 		"hanging disk": func(_ *testing.T, _ *Node, disk *stuckDisk) { disk.stick("WAL") },

@@ -15,13 +15,13 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/cluster/restored"
+	"github.com/coordd/coordd/cluster/splitbrain"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
-	"github.com/coordd/coordd/server/internal/request/proposal"
+	"github.com/coordd/coordd/server/admission"
 	"github.com/coordd/coordd/server/membership"
+	"github.com/coordd/coordd/server/request"
 )
 
 const (
@@ -62,13 +62,13 @@ func (n *Node) newMembership(peers Transport, admitter *admission.Controller) *m
 // newMembers returns the Members of n.
 func (n *Node) newMembers(
 	members *membership.Membership,
-	proposer *proposal.Proposer,
+	proposer *request.Proposer,
 	admitter *admission.Controller,
 ) *Members {
 	return &Members{
 		splitBrain: admitter.Detector,
 		changes: membership.NewChanges(members, membership.ChangeOptions{
-			Replicated:  proposal.ChangeLog{Proposer: proposer, Repeat: n.cfg.electionTimeout() / 2},
+			Replicated:  request.ChangeLog{Proposer: proposer, Repeat: n.cfg.electionTimeout() / 2},
 			Leader:      leaderView{n},
 			MaxLearners: n.cfg.MaxLearners,
 			Strict:      !n.cfg.NoStrictChanges,
@@ -182,7 +182,7 @@ func (v leaderView) CaughtUp(ctx context.Context, id uint64) (bool, error) {
 		case try >= v.n.cfg.ElectionTicks/2:
 			return false, nil
 		}
-		if backoff.Sleep(ctx, v.n.cfg.Tick) != nil {
+		if clock.Sleep(ctx, v.n.cfg.Tick) != nil {
 			return false, ctx.Err()
 		}
 	}

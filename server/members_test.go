@@ -21,9 +21,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/cluster/restored"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/membership"
@@ -79,7 +79,7 @@ func (c *cluster) ended(i int) {
 // A cluster grows from one member to three, replaces a member that has stopped, and shrinks to one
 // again. All members can restart after each change.
 func TestMembersChange(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1).run()
@@ -163,7 +163,7 @@ func TestUnreachableMemberCostsNoQuorum(t *testing.T) {
 
 // A learner stays a learner until it is promoted, by a request to any member.
 func TestLearner(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()
@@ -272,7 +272,7 @@ func TestStrictChanges(t *testing.T) {
 
 // A member joins only if it was added before and has not lost its files.
 func TestJoinRefused(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1).run()

@@ -9,7 +9,6 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/tables/entrykind"
 )
 
 // timings has the histograms of a vector by kind and success. They are looked up once, since a
@@ -19,7 +18,7 @@ type timings map[string][2]prometheus.Observer
 func newTimings(v prometheus.ObserverVec) timings {
 	t := timings{}
 	// Reads have no log entry, so they need labels of their own.
-	for _, kind := range append(entrykind.Labels(), "Range", "ReadonlyTxn") {
+	for _, kind := range append(apply.KindLabels(), "Range", "ReadonlyTxn") {
 		t[kind] = [2]prometheus.Observer{v.WithLabelValues(kind, "false"), v.WithLabelValues(kind, "true")}
 	}
 	return t
@@ -36,7 +35,7 @@ func (t timings) observe(kind string, begin time.Time, err error) {
 
 // observeRequest records the time since begin under the kind of r.
 func (t timings) observeRequest(r *requestpb.InternalRaftRequest, begin time.Time, err error) {
-	t.observe(entrykind.Label(r), begin, err)
+	t.observe(apply.KindLabel(r), begin, err)
 }
 
 // outcomes returns the histograms of a vector for failure and success.

@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync/atomic"
 
-	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
 )

@@ -14,23 +14,17 @@ import (
 	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/access"
+	"github.com/coordd/coordd/server/admission"
+	"github.com/coordd/coordd/server/applyloop"
+	"github.com/coordd/coordd/server/backup"
+	"github.com/coordd/coordd/server/boot"
+	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/server/integrity"
-	"github.com/coordd/coordd/server/internal/archiver"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
-	"github.com/coordd/coordd/server/internal/cluster/boot"
-	"github.com/coordd/coordd/server/internal/cluster/grayfailure"
-	"github.com/coordd/coordd/server/internal/cluster/leadership"
-	"github.com/coordd/coordd/server/internal/data/repair"
-	"github.com/coordd/coordd/server/internal/data/scrub"
-	"github.com/coordd/coordd/server/internal/data/space"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/observe/stall"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
-	"github.com/coordd/coordd/server/internal/request/proposal"
-	"github.com/coordd/coordd/server/internal/request/readindex"
-	"github.com/coordd/coordd/server/internal/request/wallclock"
+	"github.com/coordd/coordd/server/leader"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
+	"github.com/coordd/coordd/server/request"
+	"github.com/coordd/coordd/server/space"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -52,11 +46,11 @@ type Node struct {
 	metrics    *metrics
 	store      *boot.Storage
 	data       *applyloop.State
-	disks      *stall.Watchdog
+	disks      *health.DiskWatchdog
 	ids        *idutil.Generator
 	waits      *wait.Wait[apply.Result] // callers of proposals, by request id
 	jobs       *schedule.Queue          // background jobs that wait for the disk
-	leadership *leadership.Tracker
+	leadership *leader.Tracker
 	lag        health.LagProbe
 	reporting  reporting
 
@@ -69,14 +63,14 @@ type Node struct {
 	// assembleRaft sets these parts.
 	failover     *admission.Failover
 	transport    Transport
-	grayFailures *grayfailure.Detector
+	grayFailures *leader.GrayDetector
 	leases       *lessor.Lessor
-	clock        *wallclock.Clock
+	clock        *request.WallClock
 	raft         *raftnode.Node
 
 	// assembleRequests sets these parts.
-	proposer *proposal.Proposer
-	reads    *readindex.Indexer
+	proposer *request.Proposer
+	reads    *request.ReadIndexer
 	access   *access.Access
 	hub      *watch.Hub
 	applier  *applyloop.Loop
@@ -84,14 +78,14 @@ type Node struct {
 	// assembleCluster sets these parts.
 	members  *membership.Membership
 	versions *membership.Versions
-	handover *leadership.Handover
+	handover *leader.Handover
 	monitor  *health.Monitor
 
 	// assembleMaintenance sets these parts.
 	checker  *integrity.Checker
-	scrubber *scrub.Scrubber
-	repairer *repair.Repairer
-	archiver *archiver.Archiver // nil without an archive
+	scrubber *integrity.Scrubber
+	repairer *integrity.Repairer
+	archiver *backup.Archiver // nil without an archive
 
 	// These fields stop the node, see lifecycle.go.
 	cancel context.CancelFunc

@@ -7,18 +7,16 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/apply/outcome"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // BeginWrites returns the values for the ids of writes, see [coorddpb.WriteID].
 func (k *Keys) BeginWrites() *coorddpb.BeginResponse {
 	members := k.data.Members()
-	if members.Level() < formatlevel.WriteOutcomes {
+	if members.Level() < member.WriteOutcomesLevel {
 		return new(coorddpb.BeginResponse)
 	}
 	return &coorddpb.BeginResponse{Origin: members.Origin(), Index: k.data.AppliedIndex()}
@@ -29,7 +27,7 @@ func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest)
 	switch id, _ := outcome.FromContext(ctx); {
 	case id.Write != nil:
 		req.Header = &requestpb.RequestHeader{Write: id.Write, Room: k.room}
-		return k.awaitLevel(ctx, formatlevel.WriteOutcomes, 0, errs.ErrOutcomeDropped)
+		return k.awaitLevel(ctx, member.WriteOutcomesLevel, 0, errs.ErrOutcomeDropped)
 	case id.Key != "":
 		request, err := req.MarshalVT()
 		if err != nil {
@@ -39,7 +37,7 @@ func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest)
 			Key:  outcome.NewKey(id.Key, auth.FromContext(ctx).User, request),
 			Room: k.room,
 		}
-		return k.awaitLevel(ctx, formatlevel.WriteOutcomes, levelTimeout, errs.ErrIdempotencyKeyUnsupported)
+		return k.awaitLevel(ctx, member.WriteOutcomesLevel, levelTimeout, errs.ErrIdempotencyKeyUnsupported)
 	}
 	return nil
 }
@@ -61,7 +59,7 @@ func (k *Keys) awaitLevel(ctx context.Context, level member.Level, timeout time.
 		if !time.Now().Before(end) {
 			return refusal
 		}
-		if backoff.Sleep(ctx, timeout/50) != nil {
+		if clock.Sleep(ctx, timeout/50) != nil {
 			return ctx.Err()
 		}
 	}
@@ -73,7 +71,7 @@ func (k *Keys) awaitLevel(ctx context.Context, level member.Level, timeout time.
 func (n *Node) endEpochs(ctx context.Context) error {
 	epoch, since := n.data.Outcomes().Epoch, time.Now()
 	busy := func() bool { return n.data.Outcomes().Keys > 0 }
-	for next := wakeup.Ticker(ctx, outcome.Epoch/20, n.data.Changed, busy); next(); {
+	for next := clock.Ticker(ctx, outcome.Epoch/20, n.data.Changed, busy); next(); {
 		switch now := n.data.Outcomes(); {
 		case now.Epoch != epoch:
 			epoch, since = now.Epoch, time.Now()

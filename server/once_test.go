@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/outcome"
+	"github.com/coordd/coordd/apply/outcome"
 	"github.com/coordd/coordd/member"
 )
 

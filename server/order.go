@@ -5,10 +5,9 @@ package server
 import (
 	"context"
 
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/machine"
-	"github.com/coordd/coordd/internal/forming/ordered"
-	"github.com/coordd/coordd/internal/forming/takeover"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/recovery/ordered"
+	"github.com/coordd/coordd/recovery/takeover"
 )
 
 // obeyOrder returns when the member may open its files.
@@ -22,7 +21,7 @@ func (c Config) obeyOrder(ctx context.Context) error {
 	}
 	obeying := ordered.Config{
 		Order: c.Order,
-		Settings: machine.Settings{
+		Settings: ordered.Settings{
 			Dir:            c.dir(),
 			Name:           c.Name,
 			PeerURLs:       c.PeerURLs,

@@ -17,9 +17,9 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/server/internal/cluster/boot"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/server/applyloop"
+	"github.com/coordd/coordd/server/boot"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -27,7 +27,7 @@ import (
 // first one that returns late must not take part in the second one, although its log is longer and its
 // term is higher. Both sides say so.
 func TestFoundedTwice(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	t.Run("empty", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {

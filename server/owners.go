@@ -9,16 +9,16 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/internal/tables/leaserights"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
 // SetOwner isolates the leases of a user, or shares them again.
 func (l *Leases) SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error) {
-	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelTimeout, errs.ErrOwnersUnsupported); err != nil {
+	if err := l.keys.awaitLevel(ctx, member.LeaseOwnersLevel, levelTimeout, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
 	req := &requestpb.InternalRaftRequest{OwnerSet: r}
@@ -31,7 +31,7 @@ func (l *Leases) ListOwners(ctx context.Context) ([]*coorddpb.Owner, error) {
 	if err := l.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	if err := l.keys.awaitLevel(ctx, formatlevel.LeaseOwners, levelTimeout, errs.ErrOwnersUnsupported); err != nil {
+	if err := l.keys.awaitLevel(ctx, member.LeaseOwnersLevel, levelTimeout, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
 	v := l.view(ctx)
@@ -81,12 +81,12 @@ func (l *Leases) LeaseOwner(id int64) string {
 }
 
 // view returns the leases of this member as the caller of ctx sees them.
-func (l *Leases) view(ctx context.Context) leaserights.View {
+func (l *Leases) view(ctx context.Context) apply.LeaseRights {
 	return l.viewOf(l.authorizer.Users(), auth.FromContext(ctx))
 }
 
-func (l *Leases) viewOf(st *auth.State, c auth.Caller) leaserights.View {
-	return leaserights.View{Users: st, Caller: c, Leases: l.authorizer.data.Leases()}
+func (l *Leases) viewOf(st *auth.State, c auth.Caller) apply.LeaseRights {
+	return apply.LeaseRights{Users: st, Caller: c, Leases: l.authorizer.data.Leases()}
 }
 
 // mayBeHidden reports whether a lease may be hidden from the caller. That includes a lease that this
@@ -129,7 +129,7 @@ func (l *Leases) catchUp(ctx context.Context) error {
 const ownLeaseBytes = 128
 
 // ownLeases lists the leases of the caller. Those of others take none of its memory budget.
-func ownLeases(ctx context.Context, v leaserights.View) (*rpcpb.LeaseLeasesResponse, error) {
+func ownLeases(ctx context.Context, v apply.LeaseRights) (*rpcpb.LeaseLeasesResponse, error) {
 	if err := v.Users.Known(v.Caller); err != nil {
 		return nil, err
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/server/admission"
 	"github.com/coordd/coordd/server/integrity"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
 )
 
 // Transport exchanges messages with the other members. *peer.Transport implements it and describes
@@ -104,7 +104,7 @@ func (c Config) dialing() peer.Dialing {
 type raftEnd struct{ n *Node }
 
 // Step passes on the messages that package splitbrain allows. Another member may ask for the leadership, see
-// leadership.Handover.Depose.
+// leader.Handover.Depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
 	if msgs = e.n.grayFailures.Receive(e.n.admitter.Detector.Filter(msgs, e.n.Term)); len(msgs) == 0 {
 		return

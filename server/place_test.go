@@ -21,11 +21,11 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/forming/rebuild"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/cluster/splitbrain"
 	"github.com/coordd/coordd/internal/test/probecases"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/recovery/rebuild"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -158,7 +158,7 @@ func (c *cluster) foundAlone() (grow func()) {
 }
 
 func TestWipedFounderIsQuarantined(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.foundAlone()()
@@ -176,7 +176,7 @@ func TestWipedFounderIsQuarantined(t *testing.T) {
 }
 
 func TestOldCopyOfFounderCatchesUp(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		all := c.cfgs[0].InitialCluster
@@ -194,7 +194,7 @@ func TestOldCopyOfFounderCatchesUp(t *testing.T) {
 
 // An old copy of the founder has elected itself while the others were down. It yields to them, even after a write.
 func TestOldCopyOfFounderStartsFirst(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		grow := c.foundAlone()
@@ -224,7 +224,7 @@ func TestOldCopyOfFounderStartsFirst(t *testing.T) {
 
 // After a power failure, the founder has lost its disk, boots first, and gets a write.
 func TestWipedFounderStartsFirst(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.foundAlone()()
@@ -265,7 +265,7 @@ func TestOldCopyOfFollowerCatchesUp(t *testing.T) {
 // An old copy and a member that lags elect a leader without acknowledged writes. The member that has them keeps them,
 // although the leader would send it a snapshot.
 func TestOnlyCopyOfWritesIsKept(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		for i := range c.cfgs {
@@ -350,7 +350,7 @@ func (c *cluster) restore(i int, file, members string) error {
 
 // The lost members boot again. They are quarantined, also later while the successor is down, until one is overruled.
 func TestOldMembersAreQuarantinedForSuccessor(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, succeed := range successors() {
 		t.Run(name, func(t *testing.T) {
@@ -387,7 +387,7 @@ func TestOldMembersAreQuarantinedForSuccessor(t *testing.T) {
 
 // An operator restores one member after another. The first yields to the old cluster only as long as that has a quorum.
 func TestRestoreMemberByMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()
@@ -467,7 +467,7 @@ func TestForgottenWALDirectory(t *testing.T) {
 
 // All members return at new addresses, and then at those of each other.
 func TestChangedAddresses(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "k")
@@ -497,7 +497,7 @@ func TestChangedAddresses(t *testing.T) {
 
 // Two operators rebuild the same cluster on two of its machines.
 func TestSecondSuccessorIsQuarantined(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "old")

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // Calls that require a leader arrive in the middle of a handover, and wait for its end.
@@ -77,7 +77,7 @@ func TestNoWaitForLeaderThatIsLongGone(t *testing.T) {
 
 // A stall of all disks ends later for one member. No member refuses, and the leader stays.
 func TestSharedStallRefusesNobody(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, disk := range []string{"WAL", "data file"} {
 		t.Run(disk, func(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/apply/quota"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/internal/tables/quota"
-	"github.com/coordd/coordd/server/internal/data/quotacount"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server/space"
 )
 
 // SetQuota creates the quota of a prefix, or changes its limits.
@@ -33,7 +33,7 @@ func (k *Keys) DeleteQuota(ctx context.Context, r *coorddpb.DeleteQuotaRequest) 
 }
 
 func (k *Keys) changeQuota(ctx context.Context, req *requestpb.InternalRaftRequest) (any, error) {
-	if err := k.awaitLevel(ctx, formatlevel.Quotas, levelTimeout, errs.ErrQuotasUnsupported); err != nil {
+	if err := k.awaitLevel(ctx, member.QuotasLevel, levelTimeout, errs.ErrQuotasUnsupported); err != nil {
 		return nil, err
 	}
 	return k.proposer.Propose(ctx, req, false)
@@ -60,8 +60,8 @@ func (k *Keys) ReadableQuotas(ctx context.Context) (list []*coorddpb.Quota) {
 }
 
 // newQuotaCounter returns the part that counts the bytes of quotas.
-func (n *Node) newQuotaCounter() *quotacount.Counter {
-	return &quotacount.Counter{
+func (n *Node) newQuotaCounter() *space.QuotaCounter {
+	return &space.QuotaCounter{
 		Due:     func() bool { return n.data.Quotas().Due() },
 		Leads:   leaderView{n}.IsSelf,
 		Propose: replicatedLog{n}.Propose,

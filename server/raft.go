@@ -11,16 +11,14 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/cluster/admission"
-	"github.com/coordd/coordd/server/internal/data/space"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/request/proposal"
-	"github.com/coordd/coordd/server/internal/request/readindex"
-	"github.com/coordd/coordd/server/internal/request/wallclock"
+	"github.com/coordd/coordd/server/admission"
+	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/server/lessor"
+	"github.com/coordd/coordd/server/request"
+	"github.com/coordd/coordd/server/space"
 )
 
 // newRaft returns Raft at the stored state. Its drive loop does not run yet.
@@ -29,7 +27,7 @@ func (n *Node) newRaft(
 	leases *lessor.Lessor,
 	snaps *snapshots,
 	quota *space.Quota,
-	clock *wallclock.Clock,
+	clock *request.WallClock,
 ) (*raftnode.Node, error) {
 	return raftnode.New(n.cfg.fitRaft(raftnode.Config{
 		ID:             n.id,
@@ -63,7 +61,7 @@ func (n *Node) newRaft(
 
 // tickLoop advances Raft's time by a tick per interval until ctx ends.
 func (n *Node) tickLoop(ctx context.Context) error {
-	for next := wakeup.Ticker(ctx, n.cfg.Tick, nil, nil); next(); {
+	for next := clock.Ticker(ctx, n.cfg.Tick, nil, nil); next(); {
 		n.raft.Tick()
 	}
 	return nil
@@ -109,8 +107,8 @@ func (n *Node) newProposer(
 	raftNode *raftnode.Node,
 	admitter *admission.Controller,
 	withdrawal *health.Withdrawal,
-) *proposal.Proposer {
-	return proposal.New(proposal.Options{
+) *request.Proposer {
+	return request.NewProposer(request.ProposerOptions{
 		Raft:           raftNode,
 		StartTerm:      n.store.Machine.Position().Term,
 		Member:         n.id,
@@ -150,8 +148,8 @@ func (n *Node) timeoutError(begin time.Time) error {
 }
 
 // newReads returns the part that makes local reads linearizable.
-func (n *Node) newReads(raftNode *raftnode.Node, withdrawal *health.Withdrawal) *readindex.Indexer {
-	return readindex.New(readindex.Options{
+func (n *Node) newReads(raftNode *raftnode.Node, withdrawal *health.Withdrawal) *request.ReadIndexer {
+	return request.NewReadIndexer(request.ReadIndexOptions{
 		Ask:           raftNode.ReadIndex,
 		IDs:           n.ids,
 		LeaderChanged: n.leadership.Changed,

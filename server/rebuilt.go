@@ -7,7 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/cluster/restored"
 )
 
 // describeRebuild returns how the command rebuild has created this cluster, and which voters it still lacks. It returns

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -194,7 +194,7 @@ func segments(t *testing.T, n *Node) (count int) {
 
 // A compaction of scattered rows needs many commits. Writes must get theirs in between, or the tail fills.
 func TestWritesPassASlowCompaction(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const rows, commit = 4000, 500 * time.Millisecond

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/watch"
@@ -63,7 +63,7 @@ func (c *cluster) sameRows() error {
 // A member whose data differ is named, also if it is the leader. It gets the right data, and keeps them
 // after a restart.
 func TestDivergedMemberIsRepaired(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, leads := range []bool{false, true} {
 		t.Run(fmt.Sprint("leader ", leads), func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/verify"
 )
@@ -20,7 +20,7 @@ import (
 // A member with much data starts from its saved index. It still finds a page that was damaged while it was down,
 // stops, and does not start again.
 func TestRestartWithSavedIndex(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		core, logs := observer.New(zap.InfoLevel)

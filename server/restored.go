@@ -5,8 +5,8 @@ package server
 import (
 	"time"
 
-	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/internal/forming/sessions"
+	"github.com/coordd/coordd/cluster/restored"
+	"github.com/coordd/coordd/recovery/sessions"
 )
 
 // firstTerm implements raftnode.Config.FirstTerm. A cluster that begins with data has been restored.

@@ -17,8 +17,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -169,11 +168,11 @@ func (c *rightsTest) kept(key string, round int64) {
 // TestRevokedRights checks that a user gets nothing, at any member, that was written after its right was
 // revoked, and that nothing is written that it sends after that.
 func TestRevokedRights(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := &rightsTest{cluster: newCluster(t, 3).run(), calls: make(chan struct{}), done: make(chan struct{})}
-		c.random = rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+		c.random = rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 		for _, r := range []*requestpb.InternalRaftRequest{
 			{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: auth.Root, HashedPassword: "x"}},
 			{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}},

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/watch"
@@ -105,7 +105,7 @@ func TestScrubFindsDamage(t *testing.T) {
 // A member that has found damage in its data serves them no longer, even if no leader can raise the alarm. This is so
 // for reads and watches, and while the others are down. When they are back, the member is repaired.
 func TestKnownDamageIsNotServed(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/archive/replay"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"

@@ -15,8 +15,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/server/internal/cluster/transfer"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/applyloop"
 	"github.com/coordd/coordd/snap"
 )
 
@@ -31,7 +30,7 @@ type snapshots struct {
 	commit func() uint64 // returns Raft's commit index
 	// settle tells the apply loop that the peer layer has finished with a received snapshot.
 	settle func(index uint64)
-	pace   transfer.Pacer
+	pace   peer.TransferPacer
 	// arriving is the data file that this member is receiving, or nil. There is at most one, since each
 	// takes as much disk space as the data.
 	arriving atomic.Pointer[arrival]
@@ -45,7 +44,7 @@ func (n *Node) newSnapshots() *snapshots {
 		saved:  n.metrics.disk.snapSave,
 		commit: n.commitIndex,
 		settle: n.settleSnapshot,
-		pace:   transfer.NewPacer(n.cfg.pacer, n.cfg.SnapshotRate, leaderView{n}.IsSelf),
+		pace:   peer.NewTransferPacer(n.cfg.pacer, n.cfg.SnapshotRate, leaderView{n}.IsSelf),
 	}
 }
 
@@ -80,7 +79,7 @@ func (s *snapshots) open(ctx context.Context) (*peer.Snapshot, error) {
 
 // prepareImage returns an image of a data file for the peer layer, which sends it until ctx ends. The image is verified
 // meanwhile. Damage ends the transfer before its checksum, so the receiver drops the file.
-func prepareImage(ctx context.Context, file *backend.Snapshot, pace transfer.Pacer) (*peer.Snapshot, error) {
+func prepareImage(ctx context.Context, file *backend.Snapshot, pace peer.TransferPacer) (*peer.Snapshot, error) {
 	at, err := positionSnapshot(file.Position())
 	if err != nil {
 		return nil, errors.Join(err, file.Close())

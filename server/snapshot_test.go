@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
+	"github.com/coordd/coordd/server/applyloop"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/watch"
 )

@@ -6,8 +6,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/server/internal/data/space"
-	"github.com/coordd/coordd/server/internal/request/proposal"
+	"github.com/coordd/coordd/server/request"
+	"github.com/coordd/coordd/server/space"
 )
 
 // startSpace is the free space, in bytes, below which a start may fail to write the WAL or the data file.
@@ -58,7 +58,7 @@ func (m spaceMember) Flush(ctx context.Context) error { return m.n.applier.Flush
 func (m spaceMember) WaitCompacted(ctx context.Context) error { return m.n.applier.WaitCompacted(ctx) }
 
 func (m spaceMember) ReleaseWAL(keep int64) error {
-	return proposal.APIError(m.n.raft.CompactWithin(m.n.data.File().Position().Index, uint64(keep)))
+	return request.APIError(m.n.raft.CompactWithin(m.n.data.File().Position().Index, uint64(keep)))
 }
 
 func (m spaceMember) HeldBytes() int64 { return m.n.store.Log.HeldBytes() }

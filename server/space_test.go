@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The leader clears the alarm NOSPACE of a member that is down. Otherwise, the cluster would refuse writes
 // until that member is back.
 func TestAlarmOfMemberThatIsDown(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := newCluster(t, 3).run()
 	leader := c.leader()

@@ -12,12 +12,12 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/cluster/founding"
+	"github.com/coordd/coordd/cluster/restored"
+	"github.com/coordd/coordd/cluster/splitbrain"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/server/founding"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // silentReplicaReported is the time after a restore or recovery for which a former replica that does not answer is
@@ -37,7 +37,7 @@ func (n *Node) callMissingVoters(ctx context.Context) error {
 		call := &peerpb.FoundRequest{CallerUrls: n.admitter.Advertised(), CallerClientUrls: n.admitter.ClientURLs()}
 		ask.All(ctx, 2*n.cfg.electionTimeout(), missing, func(ctx context.Context, url string) (_ struct{}, err error) {
 			// Initial members listen for only a few ticks before they bootstrap.
-			for ; err == nil; err = backoff.Sleep(ctx, n.cfg.Tick) {
+			for ; err == nil; err = clock.Sleep(ctx, n.cfg.Tick) {
 				_, _ = n.cfg.network.Found(ctx, ask.Address{URL: url}, call) // usually nothing runs there
 			}
 			return struct{}{}, nil
@@ -120,7 +120,7 @@ func (n *Node) followFormerReplicas(ctx context.Context) error {
 				left = append(left, r)
 			}
 		}
-		if n.reporting.leftBehind.Store(&left); len(left) == 0 || backoff.Sleep(ctx, n.cfg.electionTimeout()) != nil {
+		if n.reporting.leftBehind.Store(&left); len(left) == 0 || clock.Sleep(ctx, n.cfg.electionTimeout()) != nil {
 			break
 		}
 	}

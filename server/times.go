@@ -10,15 +10,15 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
-	"github.com/coordd/coordd/internal/tables/timeline"
-	"github.com/coordd/coordd/server/internal/request/applyloop"
-	"github.com/coordd/coordd/server/internal/request/wallclock"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/timeline"
+	"github.com/coordd/coordd/server/applyloop"
 	"github.com/coordd/coordd/server/lessor"
+	"github.com/coordd/coordd/server/request"
 )
 
 // newClock returns the clock that dates writes and the archive.
-func (n *Node) newClock() *wallclock.Clock {
+func (n *Node) newClock() *request.WallClock {
 	describe := func(ctx context.Context) *coorddpb.DescribeResponse {
 		// The only member has no clock to compare, and its own report would cost memory.
 		if len(n.data.Members().Members()) == 1 {
@@ -26,7 +26,7 @@ func (n *Node) newClock() *wallclock.Clock {
 		}
 		return n.Describe(ctx)
 	}
-	return &wallclock.Clock{Own: n.cfg.WallClock, Describe: describe, Logger: n.lg}
+	return &request.WallClock{Own: n.cfg.WallClock, Describe: describe, Logger: n.lg}
 }
 
 // stamps returns the function for raftnode.Config.Stamp. It screens entries about leases, and adds the time.
@@ -38,7 +38,7 @@ func stamps(
 	var s apply.Stamper
 	return func(term uint64, entries []*raftpb.Entry) func() {
 		leases.Screen(term, entries)
-		if data.Members().Level() < formatlevel.RevisionTimes {
+		if data.Members().Level() < member.RevisionTimesLevel {
 			return nil
 		}
 		return s.Stamp(term, entries, now())
@@ -81,7 +81,7 @@ func (k *Keys) RevisionAt(ctx context.Context, t time.Time) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if k.data.Members().Level() < formatlevel.RevisionTimes {
+	if k.data.Members().Level() < member.RevisionTimesLevel {
 		return 0, errs.ErrTimesUnsupported
 	}
 	return v.At(t)

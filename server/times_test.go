@@ -6,13 +6,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/server/retention"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/server/space"
 )
 
 // A mark is a change that members compare. That must not cause another mark.
 func TestIdleClusterWritesNoMarks(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3).run()
@@ -30,18 +30,18 @@ func TestIdleClusterWritesNoMarks(t *testing.T) {
 
 // The members run for a moment every hour. Only a lone member with enough space doubts its clock.
 func TestRetentionAcrossRestarts(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, x := range map[string]struct {
 		members, value int
-		policy         retention.Policy
+		policy         space.Retention
 		compacted      int64
 	}{
-		"revisions":              {1, 1, retention.Policy{Revisions: 2}, 3},
-		"a cluster":              {3, 1, retention.Policy{Period: 150 * time.Minute}, 3},
-		"alone":                  {1, 1, retention.Policy{Period: 150 * time.Minute}, -1},
-		"alone, short of space":  {1, 1 << 20, retention.Policy{Period: 150 * time.Minute}, 3},
-		"short of space, longer": {1, 1 << 20, retention.Policy{Period: 5 * time.Hour}, -1},
+		"revisions":              {1, 1, space.Retention{Revisions: 2}, 3},
+		"a cluster":              {3, 1, space.Retention{Period: 150 * time.Minute}, 3},
+		"alone":                  {1, 1, space.Retention{Period: 150 * time.Minute}, -1},
+		"alone, short of space":  {1, 1 << 20, space.Retention{Period: 150 * time.Minute}, 3},
+		"short of space, longer": {1, 1 << 20, space.Retention{Period: 5 * time.Hour}, -1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -69,11 +69,11 @@ func TestRetentionAcrossRestarts(t *testing.T) {
 
 // The leader's clock is two hours late, and is then corrected. Its writes must not count as old.
 func TestRetentionAfterLeaderWithLateClock(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		for i := range c.cfgs {
-			c.cfgs[i].AutoCompaction = retention.Policy{Period: time.Hour}
+			c.cfgs[i].AutoCompaction = space.Retention{Period: time.Hour}
 		}
 		c.cfgs[0].LeaderPriority = 1
 		c.cfgs[0].WallClock = func() time.Time { return time.Now().Add(-2 * time.Hour) }

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/snap"
@@ -87,7 +87,7 @@ func (c *cluster) hasten() {
 // A member receives a snapshot after the first one was cut short by the end of the receiver, by a change of
 // leader, or by the end of the leader. Meanwhile, clients and operators see that it is behind.
 func TestSnapshotCutShort(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, cut := range map[string]func(c *cluster, away int){
 		"receiver restarts": func(c *cluster, away int) {
@@ -167,7 +167,7 @@ func TestSnapshotCutShort(t *testing.T) {
 // Under a very low limit, a snapshot arrives steadily in one attempt, and doctor names the limit. The next leader
 // need not wait for the transfer of the last one.
 func TestLowSnapshotRate(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, limit := range []int64{1, 100, 10_000} {
 		synctest.Test(t, func(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 )
 
 // leaseTimes has the times that puts with a TTL and named leases need. Keys points to it, so that it stays comparable.
@@ -39,7 +39,7 @@ func (k *Keys) prepareTTLs(ctx context.Context, req *requestpb.InternalRaftReque
 		put.Lease = 0
 		put.IgnoreLease = false
 	}
-	return k.awaitLevel(ctx, formatlevel.PutTTL, levelTimeout, errs.ErrPutTTLUnsupported)
+	return k.awaitLevel(ctx, member.PutTTLLevel, levelTimeout, errs.ErrPutTTLUnsupported)
 }
 
 // raiseTTLs replaces TTLs that are too short in a prepared request. The shortest depends on this member, so it must not

@@ -6,7 +6,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/access"
 )
 
@@ -32,7 +32,7 @@ func (n *Node) ChangeUsers(ctx context.Context, r *requestpb.InternalRaftRequest
 		return nil, err
 	}
 	if r.GetGenerationBegin() != nil || r.GetGenerationRevoke() != nil {
-		err := n.awaitLevel(ctx, formatlevel.CredentialGenerations, levelTimeout, errs.ErrCredentialsUnsupported)
+		err := n.awaitLevel(ctx, member.CredentialGenerationsLevel, levelTimeout, errs.ErrCredentialsUnsupported)
 		if err != nil {
 			return nil, err
 		}

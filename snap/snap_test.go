@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -117,7 +117,7 @@ func TestRealFiles(t *testing.T) {
 }
 
 func TestVerifyFindsChanges(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	fs := simfs.NewMem()
 	s := store(t, fs)
 	_, err := receive(t, s, testPos, content(600))

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

@@ -19,8 +19,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -67,9 +66,9 @@ func withSum(t *testing.T, data []byte) string {
 
 // Check reads the rows once. It still finds whatever a comparison of the index with all rows finds.
 func TestCheckAgainstComparison(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	good, path := history(t, 80, 1, true), filepath.Join(t.TempDir(), "db")
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	var rows []int
 	for at := range good {
 		if bytes.HasPrefix(good[at:], []byte("key")) && good[at-2] == '\n' {
@@ -77,7 +76,7 @@ func TestCheckAgainstComparison(t *testing.T) {
 		}
 	}
 	found := 0
-	for range testseed.Until(t, 1500, "a row that contradicts its revision", func() bool { return found > 0 }) {
+	for range testenv.SeedsUntil(t, 1500, "a row that contradicts its revision", func() bool { return found > 0 }) {
 		data := bytes.Clone(good)
 		at := rows[rng.IntN(len(rows))] + rng.IntN(36)
 		data[at] ^= 1 << rng.IntN(8)
@@ -108,7 +107,7 @@ func TestCheckAgainstComparison(t *testing.T) {
 // A restore copies a file of many pieces while it checks them. Damage in any of them leaves no member, unless it
 // is accepted.
 func TestRestoreInPieces(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	good := history(t, 400, 10_000, false)
 	if len(good) < 3<<20 {
 		t.Fatalf("the file has only %d bytes", len(good))
@@ -147,7 +146,7 @@ func hashOf(t *testing.T, path string) uint32 {
 
 // A check reads a file once. A restore reads the snapshot once, and then its copy. Ending sessions takes one more pass.
 func TestPasses(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	data := history(t, 1200, 10_000, false)
 	path := withSum(t, data)
 	passes := func(work func() error) float64 {

@@ -10,8 +10,8 @@ import (
 	"io"
 	"os"
 
-	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/advice"
 )
 
 // ErrNoChecksum is wrapped by the error for a file without a checksum. The data file of a member has

@@ -12,9 +12,9 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/advice"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/advice"
 )
 
 // File is a snapshot, or the data file of a stopped member, that is open for reading. Nothing changes

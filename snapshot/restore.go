@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/cluster/splitbrain"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/sessions"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/recovery/sessions"
 )
 
 // Restoring describes how to restore a snapshot.

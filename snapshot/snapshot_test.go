@@ -20,8 +20,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // save creates a snapshot with n keys and returns its name.
@@ -127,13 +126,13 @@ func TestDeviceIsNoSnapshot(t *testing.T) {
 
 // A flipped bit at any place of a snapshot is found, and such a snapshot is not restored.
 func TestDamage(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	path := save(t, 300)
 	good, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rnd := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	rnd := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	for range 50 {
 		bad := bytes.Clone(good)
 		bit := rnd.IntN(8 * len(bad))
@@ -172,7 +171,7 @@ func TestDamage(t *testing.T) {
 // A snapshot that cannot be restored is named, with advice for snapshots. It leaves nothing, so that another one can be
 // restored to the same place.
 func TestFailedRestoreLeavesNothing(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	path := save(t, 300)
 	good, err := os.ReadFile(path)
 	if err != nil {
@@ -217,7 +216,7 @@ func TestFailedRestoreLeavesNothing(t *testing.T) {
 
 // An interrupted restore leaves nothing, also with Force, which must not take the interruption for damage.
 func TestInterruptedRestore(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	ctx, cancel := context.WithCancel(t.Context())
 	r := restoring(save(t, 30_000), dir)
@@ -235,7 +234,7 @@ func TestInterruptedRestore(t *testing.T) {
 
 // The data file of a member that runs is not copied: the copy would be a mixture of old and new pages.
 func TestFileInUse(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	path := filepath.Join(t.TempDir(), "db")
 	m, err := apply.Open(path, apply.Options{})
 	if err != nil {

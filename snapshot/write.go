@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/coordd/coordd/internal/base/workdir"
-	"github.com/coordd/coordd/internal/disk/atomicfile"
-	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/pace"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Write creates or replaces the file at path with what fill writes. The file appears when it is
@@ -28,7 +28,7 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return writeInto(path, fill)
 	}
-	path = workdir.Follow(path) // replace the file, not the link
+	path = userfile.FollowLinks(path) // replace the file, not the link
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
 	if err != nil {
 		if e, ok := errors.AsType[*os.PathError](err); ok {
@@ -40,7 +40,7 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 		to:      f,
 		flusher: pace.Flusher{Sync: f.Sync, Piece: syncBytes},
 	}
-	return atomicfile.Replace(path, f, func() error { return cmp.Or(fill(w), w.flusher.Wait()) }, check)
+	return vfs.WriteAtomically(path, f, func() error { return cmp.Or(fill(w), w.flusher.Wait()) }, check)
 }
 
 // syncBytes is the number of bytes between two flushes. Each flush has a fixed cost, which smaller pieces would

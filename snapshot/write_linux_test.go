@@ -6,15 +6,15 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestWriteIntoContainer(t *testing.T) {
-	if !testmount.Inside(t) {
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	outside := t.TempDir()
-	inside := testmount.Container(t, outside) + outside
+	inside := testenv.ContainerMount(t, outside) + outside
 	for _, dir := range []string{outside, inside} {
 		must.OK(t, os.WriteFile(dir+"/file", []byte("old"), 0o600), os.Symlink("file", dir+"/link"))
 	}

@@ -11,8 +11,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testrace"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -54,8 +53,8 @@ func buildRecords(t testing.TB, fs vfs.FS, sync bool, sizes ...int) (starts []in
 // TestCutAtEveryByte wipes the end of the last append, which was never made
 // durable, from each of its bytes on: what a write interrupted there leaves.
 func TestCutAtEveryByte(t *testing.T) {
-	testlong.Skip(t)
-	testrace.SkipSequential(t)
+	testenv.SkipLong(t)
+	testenv.SkipSequential(t)
 	fs := newFS(t)
 	starts := buildRecords(t, fs, false, 100, 900, 30, 1500)
 	begin, end := starts[3], starts[4]
@@ -143,8 +142,8 @@ func TestTruncatedHeaderOfLastSegment(t *testing.T) {
 // TestEveryBitFlip flips each bit of what was acknowledged, and some of the rest,
 // in a log of two segments: everything acknowledged is there or the log is refused.
 func TestEveryBitFlip(t *testing.T) {
-	testlong.Skip(t)
-	testrace.SkipSequential(t)
+	testenv.SkipLong(t)
+	testenv.SkipSequential(t)
 	fs := newFS(t)
 	l := create(t, fs, Options{SegmentBytes: minSegmentBytes})
 	sizes := []int{0, 30, 600, 15500, 70, 520, 0}

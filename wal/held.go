@@ -13,9 +13,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/pkg/pace"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 const (
@@ -29,7 +29,7 @@ type catalog struct {
 	Spans []Span     `json:"spans"`
 }
 
-// Check implements statefile.Value.
+// Check implements vfs.StateValue.
 func (c catalog) Check() error {
 	const largest = math.MaxInt32 // of a size or count that is multiplied by another
 	for i, f := range c.Files {
@@ -65,7 +65,7 @@ func (l *Log) loadHeld(first segmentInfo) {
 	}
 	var c catalog
 	if len(present) > 0 {
-		c, _, err = statefile.Read[catalog](l.fs, filepath.Join(l.dir, catalogName))
+		c, _, err = vfs.ReadState[catalog](l.fs, filepath.Join(l.dir, catalogName))
 	}
 	if err != nil {
 		l.opts.Logger.Warn("cannot use the held WAL segments; a member that needs them gets a snapshot", zap.Error(err))
@@ -120,7 +120,7 @@ func (l *Log) hold(seq uint64) error {
 	x.mu.Lock()
 	c := catalog{Files: slices.Clone(x.files[:x.held+1]), Spans: slices.Clone(x.spansUpToLocked(seq))}
 	x.mu.Unlock()
-	if err := statefile.Write(l.fs, filepath.Join(l.dir, catalogName), c); err != nil {
+	if err := vfs.WriteState(l.fs, filepath.Join(l.dir, catalogName), c); err != nil {
 		l.opts.Logger.Warn("the held WAL segments will not outlast a restart", zap.Error(err))
 	}
 	if err := ignoreMissing(l.fs.Rename(l.path(seq), l.heldPath(seq))); err != nil {

@@ -13,11 +13,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -150,9 +149,9 @@ func (h *holder) check() error {
 }
 
 func TestHeldAgainstModel(t *testing.T) {
-	testlong.Skip(t)
-	first, reopenedHeld := testseed.Or(t, 0)>>1, 0
-	for round := range testseed.Until(t, 12, "a start that finds held segments", func() bool { return reopenedHeld > 0 }) {
+	testenv.SkipLong(t)
+	first, reopenedHeld := testenv.SeedOr(t, 0)>>1, 0
+	for round := range testenv.SeedsUntil(t, 12, "a start that finds held segments", func() bool { return reopenedHeld > 0 }) {
 		seed := first + uint64(round)
 		h := &holder{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: newFS(t), plan: &simfs.Plan{}, from: 1, term: 1}
 		h.log, h.terms = create(t, simfs.WithFaults(h.mem, h.plan), heldOptions), map[uint64]uint64{}

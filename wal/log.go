@@ -14,9 +14,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/diskfull"
-	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/pkg/raftcodec"
+	"github.com/coordd/coordd/pkg/syserr"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -335,8 +335,8 @@ func (l *Log) fail(format string, args ...any) error {
 	if l.err == nil {
 		hint := "check the disk"
 		err := fmt.Errorf(format, args...)
-		if diskfull.Is(err) {
-			err, hint = diskfull.Advised(err), "make room on its disk"
+		if syserr.IsFullDisk(err) {
+			err, hint = syserr.AdviseFullDisk(err), "make room on its disk"
 		}
 		l.err = fmt.Errorf("wal: %w: nothing more is written to this log until the member is restarted: %s", err, hint)
 	}

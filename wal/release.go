@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // gentleFor is how long one release frees space in pieces. On a disk that discards, freeing a whole segment stops all

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -63,7 +63,7 @@ func deletedFiles(t *testing.T, dir string) []string {
 
 // A segment returns its space in pieces once its removal is durable, and all of it before the release ends.
 func TestReleaseFreesInPieces(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
 	must.OK(t, err)
 	defer probe.Close()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/coordd/coordd/internal/disk/walrest"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -15,7 +14,7 @@ func withRest(err error, fs vfs.FS, dir string) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	return &walrest.Error[*Recovered]{Err: err, Continuing: func(index, term uint64) (*Recovered, error) {
+	return &RestError[*Recovered]{Err: err, Continuing: func(index, term uint64) (*Recovered, error) {
 		r := &restReader{opener: opener{Log: &Log{fs: fs, dir: dir}}}
 		if err := errors.Join(r.readRest(), r.leave()); err != nil {
 			return nil, err

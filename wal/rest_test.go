@@ -10,11 +10,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/coordd/coordd/internal/disk/walrest"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testrace"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -26,7 +24,7 @@ func restOf(t *testing.T, fs vfs.FS) func(index, term uint64) (*Recovered, error
 	if err == nil {
 		return nil
 	}
-	damaged, ok := errors.AsType[*walrest.Error[*Recovered]](err)
+	damaged, ok := errors.AsType[*RestError[*Recovered]](err)
 	if rec != nil || !errors.Is(err, ErrCorrupt) || !ok {
 		t.Fatalf("Read returns %v, %v", rec, err)
 	}
@@ -114,8 +112,8 @@ func (h *history) check(rec *Recovered, at Position) error {
 
 // TestRestIsRightOrRefused damages each part of each record in turn, and asks for each position.
 func TestRestIsRightOrRefused(t *testing.T) {
-	testlong.Skip(t)
-	testrace.SkipSequential(t)
+	testenv.SkipLong(t)
+	testenv.SkipSequential(t)
 	for seed := range uint64(4) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		h := newHistory(t, rng)

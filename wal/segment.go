@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coordd/coordd/internal/disk/layout"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

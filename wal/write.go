@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/diskfull"
-	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/pace"
+	"github.com/coordd/coordd/pkg/syserr"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -205,7 +205,7 @@ func (l *Log) takePrepared(seq uint64) (file vfs.File, size int64, err error) {
 	if l.next != nil {
 		p := <-l.next
 		l.next = nil
-		if p.err == nil || !diskfull.Is(p.err) && !errors.Is(p.err, syscall.EMFILE) && !errors.Is(p.err, syscall.ENFILE) {
+		if p.err == nil || !syserr.IsFullDisk(p.err) && !errors.Is(p.err, syscall.EMFILE) && !errors.Is(p.err, syscall.ENFILE) {
 			if p.err == nil {
 				if size, err = p.file.Size(); err != nil { // nextSize may have changed since
 					return nil, 0, errors.Join(err, p.file.Close())
@@ -219,7 +219,7 @@ func (l *Log) takePrepared(seq uint64) (file vfs.File, size int64, err error) {
 		file, err = withDescriptor(func() (vfs.File, error) {
 			return buildSegment(l.fs, l.dir, seq, size, nil, l.opts.UnsafeNoSync)
 		})
-		if !diskfull.Is(err) || size <= least {
+		if !syserr.IsFullDisk(err) || size <= least {
 			return file, size, err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -74,7 +74,7 @@ func usage() (u unix.Rusage) {
 
 // What a watch cache reads, it gets from a cold file without a wait for the disk at each page.
 func TestColdReadsTakeFewFaults(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	all := CreateOptions{Key: []byte("k"), End: []byte("l"), PrevKV: true}
 	receive := func(t *testing.T, s *reading, events int) {
 		for events > 0 {

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/interval"
 )
 
@@ -241,7 +241,7 @@ func (h *Hub) lag(w *watcher, next int64) {
 	s.lagging = append(s.lagging, w)
 	s.nLagging++
 	if s.metered {
-		wakeup.Send(s.wake) // Next has to offer memory
+		clock.Wake(s.wake) // Next has to offer memory
 	}
 	h.stats.slow.Add(1)
 }
@@ -348,7 +348,7 @@ func (h *Hub) mayWatch(c *auth.Caller, r interval.Range, single bool) error {
 }
 
 // kick wakes the catch-up goroutine.
-func (h *Hub) kick() { wakeup.Send(h.wakeup) }
+func (h *Hub) kick() { clock.Wake(h.wakeup) }
 
 // Stats are figures for metrics. Events count once for each watcher that gets them.
 type Stats struct {

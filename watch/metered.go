@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/budget"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // takesPass reports whether a pass may serve the stream. The caller holds Hub.mu.
@@ -111,7 +111,7 @@ func (s *Stream) pay(bytes int) bool {
 		return false
 	}
 	s.offer = nil
-	wakeup.Send(s.wake)
+	clock.Wake(s.wake)
 	if err := share.Take(bytes); err != nil && share.Held() == 0 {
 		s.refusal = err
 		return false

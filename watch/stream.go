@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/budget"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Errors of streams.
@@ -356,7 +356,7 @@ func (s *Stream) take() ([]Response, error) {
 	if s.behind.Load() {
 		s.hub.kick()
 	}
-	wakeup.Send(s.room)
+	clock.Wake(s.room)
 	s.hub.stats.pending.Add(-int64(events))
 	s.hub.stats.sent.Add(int64(events))
 	s.out = s.convert.convert(s.out[:0], s.taken)
@@ -433,8 +433,8 @@ func (s *Stream) fail(err error) {
 		s.answers = 0
 	}
 	s.mu.Unlock()
-	wakeup.Send(s.wake)
-	wakeup.Send(s.room)
+	clock.Wake(s.wake)
+	clock.Wake(s.room)
 }
 
 // ended returns the error that ended the stream, or nil.
@@ -454,7 +454,7 @@ func (s *Stream) answer(r Response, progress bool) {
 		s.progress = s.progress || progress
 	}
 	s.mu.Unlock()
-	wakeup.Send(s.wake)
+	clock.Wake(s.wake)
 }
 
 // isFull reports whether the queue has no room for the events of revision rev. The answer is the same for all events of
@@ -487,5 +487,5 @@ func (s *Stream) flush() {
 	}
 	s.stagedB = 0
 	s.counted = nil
-	wakeup.Send(s.wake)
+	clock.Wake(s.wake)
 }

@@ -4,7 +4,7 @@ import js from "@eslint/js";
 import globals from "globals";
 
 export default [
-  { ignores: ["internal/operator/console/static/lib/"] },
+  { ignores: ["console/static/lib/"] },
   js.configs.recommended,
   {
     languageOptions: { globals: { ...globals.browser, uPlot: "readonly" } },

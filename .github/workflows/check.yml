@@ -53,7 +53,7 @@ jobs:
           go-version: "1.27"
           cache-dependency-path: "**/go.sum"
       - run: go build -o bin/coordd.exe ./cmd/coordd
-      - run: go test -timeout 20m ./embed/coorddtest ./internal/base/syserr ./internal/disk/osfile ./pkg/vfs
+      - run: go test -timeout 20m ./embed/coorddtest ./pkg/syserr ./pkg/vfs
       - run: go -C tests test -timeout 20m ./portable
         env:
           COORDD_BINARY: ${{ github.workspace }}/bin/coordd.exe

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // TestSameBytes checks that this codec and that of gRPC can decode each other's messages. The sizes
@@ -146,7 +146,7 @@ func nested(depth int, list protowire.Number) []byte {
 
 // TestNesting checks that messages with up to MaxNesting levels are decoded, and others are not.
 func TestNesting(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, tt := range []struct {
 		fresh func() proto.Message
 		list  protowire.Number

@@ -715,7 +715,7 @@ type InfoResponse struct {
 	Overruled []*Side `protobuf:"bytes,25,rep,name=overruled,proto3" json:"overruled,omitempty"`
 	// probed contains the processes that have answered the calls for InfoRequest.probe.
 	Probed []uint64 `protobuf:"fixed64,26,rep,packed,name=probed,proto3" json:"probed,omitempty"`
-	// takeover is set while the member takes over etcd's data directory. Package internal/forming/takeover
+	// takeover is set while the member takes over etcd's data directory. Package recovery/takeover
 	// defines the contents.
 	Takeover []byte `protobuf:"bytes,27,opt,name=takeover,proto3" json:"takeover,omitempty"`
 	// report is what the member says about itself, if the request asks for it.

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/client/internal/attempt"
 )
 
 // Errors of a cache. Test for them with errors.Is.
@@ -132,7 +132,7 @@ func (k *Cache) run(ctx context.Context) {
 		if errors.Is(err, errs.ErrCompacted) {
 			continue
 		}
-		err = ended.Cause(ctx, err)
+		err = attempt.EndCause(ctx, err)
 		k.update(func() { k.err = err })
 		return
 	}

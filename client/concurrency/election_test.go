@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -177,7 +177,7 @@ func TestObserve(t *testing.T) {
 
 // Sessions win, proclaim, resign and end. Several observers report exactly the history of the keys.
 func TestObserversSeeHistory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	n := testnode.Start(t)
 	c := n.Client()
 	ctx := testnode.Context(t)

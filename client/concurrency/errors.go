@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/client/internal/ended"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Errors of this package. Test for them with errors.Is. Those that the services Lock and Election
@@ -54,7 +54,7 @@ func (sessionExpired) Error() string { return "concurrency: session has expired"
 func (sessionExpired) Unwrap() error { return errs.ErrSessionExpired }
 
 // retries bounds the waits between attempts.
-var retries = backoff.Policy{Min: 2 * time.Millisecond, Max: 500 * time.Millisecond}
+var retries = clock.Backoff{Min: 2 * time.Millisecond, Max: 500 * time.Millisecond}
 
 // cleanupTime bounds the work after the caller's context has ended.
 const cleanupTime = 5 * time.Second
@@ -76,7 +76,7 @@ func causeOr(ctx context.Context, err error) error {
 	if cause == nil || errors.Is(cause, context.Canceled) || errors.Is(err, ErrSessionExpired) {
 		return err
 	}
-	return ended.Cause(ctx, err)
+	return attempt.EndCause(ctx, err)
 }
 
 // cleanup returns a context for work after ctx has ended.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/internal/services/period"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // job is a function that runs once per period. Package period describes the rule and the keys.

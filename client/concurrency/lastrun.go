@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/internal/services/period"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // lastRun reads and writes the record of a job for the holder of its lock.

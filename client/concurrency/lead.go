@@ -6,9 +6,8 @@ import (
 	"fmt"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
 	"github.com/coordd/coordd/client/concurrency/internal/fence"
-	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/client/internal/attempt"
 )
 
 // Lead waits until this process leads the election with a name, and then calls f. The value is what
@@ -43,7 +42,7 @@ func Lead(ctx context.Context, c *client.Client, name, value string, f func(ctx 
 			return err
 		}
 		if retries.Wait(ctx, 0) != nil {
-			return ended.Cause(ctx, err)
+			return attempt.EndCause(ctx, err)
 		}
 	}
 }
@@ -111,7 +110,7 @@ func hold(ctx context.Context, c *client.Client, f func(context.Context) error, 
 			return lost, err
 		}
 		if ctx.Err() != nil || retries.Wait(ctx, n) != nil {
-			return nil, ended.Cause(ctx, err)
+			return nil, attempt.EndCause(ctx, err)
 		}
 	}
 }

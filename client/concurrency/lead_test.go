@@ -15,9 +15,8 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // Lead calls its function again after a loss, and returns its result after it has returned.
@@ -173,8 +172,8 @@ func TestTakeover(t *testing.T) {
 // Processes work under a lock through connections that fail for longer than a lease lives. No two
 // work at the same time, and all get their turn.
 func TestWithLockFaults(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 0)
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 0)
 	for i := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) {
 			n := testnode.Start(t)

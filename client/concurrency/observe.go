@@ -8,7 +8,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/client/internal/attempt"
 )
 
 // Change is the kind of a change that an [Observer] reports.
@@ -185,5 +185,5 @@ func (o *Observer) nextEvent() (*kvpb.Event, error) {
 
 // cause returns the cause of the context if it has ended, and err otherwise.
 func (o *Observer) cause(err error) error {
-	return ended.Cause(o.ctx, err)
+	return attempt.EndCause(o.ctx, err)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 // An obstacle is a key that a session has to wait for, but that is no owner key, such as shop/config for the lock shop.
@@ -40,7 +40,7 @@ func (s *Session) searchObstacles(ctx context.Context, kind, prefix string) (don
 	stop := after(firstSearch, func() {
 		for waiting.Err() == nil {
 			s.reportObstacle(waiting, kind, prefix)
-			_ = backoff.Sleep(waiting, searchInterval)
+			_ = clock.Sleep(waiting, searchInterval)
 		}
 	})
 	return func(err error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
+	"github.com/coordd/coordd/client/internal/attempt"
 )
 
 // ownerKey is a key that a session has written into a queue.

@@ -6,10 +6,9 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/client/internal/ended"
-	"github.com/coordd/coordd/internal/services/period"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // limitPause is the time between the attempts of Every while the cluster is at a limit.
@@ -114,7 +113,7 @@ func Every(ctx context.Context, c *client.Client, name string, period time.Durat
 		if err != nil && ctx.Err() == nil {
 			report.send(fmt.Errorf("the job %q tries again: %w", name, err))
 		}
-		if backoff.Sleep(ctx, time.Until(t.again)) != nil {
+		if clock.Sleep(ctx, time.Until(t.again)) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -176,7 +175,7 @@ func (j job) lockAndOffer(ctx context.Context, c *client.Client, name string, op
 			return t, err
 		}
 		if ctx.Err() != nil || retries.Wait(ctx, n) != nil {
-			return t, ended.Cause(ctx, err)
+			return t, attempt.EndCause(ctx, err)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
-	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // lastRun returns the record of the job j.
@@ -37,7 +37,7 @@ func every(t *testing.T, c *client.Client, period time.Duration, f func(context.
 
 // Each panic ends a process with its member, which takes half a minute to return.
 func TestPanickingJobKeepsTheQuorum(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		cluster := coorddtest.Start(t, 3, func(c *embed.Config) { c.Heartbeat, c.ElectionTimeout = 400*time.Millisecond, 2*time.Second })
 		ctx, stop := context.WithCancel(t.Context())
@@ -165,7 +165,7 @@ func TestAnotherProcessRepeatsAFailure(t *testing.T) {
 
 // Other writes make the times of the leader up to a second old.
 func TestEveryKeepsShortPeriods(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, period := range []time.Duration{time.Second, 1200 * time.Millisecond, 1500 * time.Millisecond, 1900 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			c := coorddtest.Start(t, 1).Client()

@@ -18,11 +18,10 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
-	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // jobFaults are what happens to the first run of a minute.
@@ -176,10 +175,10 @@ func (h *jobHosts) minute(fault string) {
 
 // Each minute has exactly one successful run, although hosts fail and clocks differ.
 func TestPeriodUnderFaults(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, loops := range []bool{false, true} {
 		t.Run(fmt.Sprint("loops=", loops), func(t *testing.T) {
-			rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+			rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 			synctest.Test(t, func(t *testing.T) {
 				fewHeartbeats := func(c *embed.Config) { c.Heartbeat, c.ElectionTimeout = 400*time.Millisecond, 2*time.Second }
 				h := &jobHosts{t: t, cluster: coorddtest.Start(t, 3, fewHeartbeats), loops: loops, runs: make(chan jobRun)}

@@ -15,17 +15,16 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // Sessions lock, campaign and proclaim through connections that lose replies and deliver requests
 // late. Locks exclude each other, the last value that was proclaimed stays, and all that a session
 // gives up is free although the session lives.
 func TestLateRequests(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 0)
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 0)
 	for i := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) { testLateRequests(t, seed+i) })
 		if t.Failed() {

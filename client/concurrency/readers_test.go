@@ -19,14 +19,13 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // A reader waits for one exclusive key among hundreds of readers, whatever its value and whatever else is there.
 func TestReaderFindsOneKeyAmongReaders(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, value := range []string{"", "candidate", lockpb.ModeShared + " unknown"} {
 		for _, others := range []string{"none", "delays", "nested"} {
 			synctest.Test(t, func(t *testing.T) {
@@ -64,8 +63,8 @@ func TestReaderFindsOneKeyAmongReaders(t *testing.T) {
 
 // Long runs of readers lose replies and give up. None of them holds the lock together with a writer.
 func TestManyReadersWithFaults(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 0)
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 0)
 	synctest.Test(t, func(t *testing.T) {
 		n := testnode.Start(t)
 		const writers, writing = 2, 1000

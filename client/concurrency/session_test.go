@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -127,7 +127,7 @@ func TestCloseOvertakesWaiter(t *testing.T) {
 
 // Without a connection, Close returns when the lease must have expired.
 func TestSessionCloseCutOff(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, wait := range []time.Duration{0, 50 * time.Second, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			f, c := over(t, testnode.Start(t))

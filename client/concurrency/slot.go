@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
+	"github.com/coordd/coordd/client/internal/attempt"
 )
 
 // slot is what a session remembers of one of its owner keys. A call that uses the key reserves the

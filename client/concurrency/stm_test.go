@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -33,7 +33,7 @@ func num(s string) int {
 
 // 32 clients move money between accounts, and the total stays the same.
 func TestBank(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	n := testnode.Start(t)
 	for name, level := range checked {
 		t.Run(name, func(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // ErrFull is wrapped by the error for a member that is not one of the first members with its token.
@@ -65,7 +65,7 @@ func (r *Registration) isSelf(kv *kvpb.KeyValue) bool { return string(kv.Key) ==
 
 // limit returns the context for one request.
 func (r *Registration) limit(ctx context.Context) (context.Context, context.CancelFunc) {
-	return nettimeout.WithTimeoutFor(ctx, time.Now(), r.Timeout, r.Service.Endpoints()...)
+	return dial.WithTimeoutFor(ctx, time.Now(), r.Timeout, r.Service.Endpoints()...)
 }
 
 // size returns the number of members of the new cluster.

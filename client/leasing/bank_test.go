@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 const (
@@ -47,7 +47,7 @@ func (w *world) transfer(kv *leasing.KV, from, to, amount int) bool {
 // KVs move money between accounts, with lost responses and late requests. The total is always the
 // same.
 func TestBank(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	seed := seed(t)
 	run(t, func(w *world) {
 		for i := range accounts {

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -143,7 +143,7 @@ func text(r *rpcpb.TxnResponse) string {
 
 // A single KV sees its own writes of all kinds, and so do others.
 func TestLikeAClient(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	seed := seed(t)
 	run(t, func(w *world) {
 		rnd := rand.New(rand.NewPCG(seed, 0))

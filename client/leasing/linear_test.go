@@ -23,7 +23,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 var (
@@ -32,7 +32,7 @@ var (
 )
 
 // seed returns the seed of a random test. It does not determine the order of goroutines.
-func seed(t *testing.T) uint64 { return testseed.Or(t, *seedFlag) }
+func seed(t *testing.T) uint64 { return testenv.SeedOr(t, *seedFlag) }
 
 // names are the keys of the histories.
 var names = [...]string{"a", "b", "c"}

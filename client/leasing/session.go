@@ -7,7 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 )
 
 // retries bounds the waits between attempts.
-var retries = backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}
+var retries = clock.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 
 // session is a lease with the holds that belong to it.
 type session struct {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/services/keyspace"
+	"github.com/coordd/coordd/client/keyspace"
 )
 
 // ErrDestinationChanged ends a Run if the destination has another namespace than at the first Run of the Mirror.

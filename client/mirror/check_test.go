@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -47,7 +47,7 @@ func proxied(t *testing.T, n *embed.Node) (c *client.Client, restart func(namesp
 }
 
 func TestProxyRestartsInAnotherNamespace(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, c := range []struct{ side, namespace, progress string }{
 		{"source", "", ""}, {"source", "two/", "note"},
 		{"destination", "", ""}, {"destination", "two/", ""}, {"destination", "two/", "note"},

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -43,7 +43,7 @@ func (p *pair) change(t *testing.T, n *embed.Node, words string) {
 
 // Twins without an origin look like one cluster that was put back to old data, and has passed its former revision.
 func TestSourceWithAnotherHistory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, c := range map[string]struct{ lost, instead string }{
 		"put":            {"s/b=1", "x=1"},
 		"value":          {"s/a=2", "s/a=3"},

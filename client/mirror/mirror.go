@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/internal/ended"
-	"github.com/coordd/coordd/internal/services/keyspace"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/client/keyspace"
 )
 
 // ErrSuperseded ends a Run after another Run has started with the same progress record. Without
@@ -147,7 +147,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	if m.key == "" {
 		r.removeRecord(ctx)
 	}
-	return ended.Cause(ctx, err)
+	return attempt.EndCause(ctx, err)
 }
 
 // run is the state of one Run.

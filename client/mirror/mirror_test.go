@@ -25,7 +25,7 @@ import (
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -453,7 +453,7 @@ func TestCompactedWhileComparing(t *testing.T) {
 // The mirror copies values and revisions that nearly fill a request, although its own requests are
 // longer. If a value leaves no room at all, the error names its key.
 func TestLargeRequests(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	p := newPair(t)
 	// On a busy machine, the race detector needs more than the usual minute for these requests.
 	var stop context.CancelFunc

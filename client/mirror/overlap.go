@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/services/keyspace"
+	"github.com/coordd/coordd/client/keyspace"
 )
 
 // probeTime is the time limit for deleting the key of withProbe.

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 // progress is the progress record. Each transaction replaces it, and requires that it has not

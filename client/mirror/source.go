@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/services/keyspace"
+	"github.com/coordd/coordd/client/keyspace"
 )
 
 // ErrSourceReplaced ends a Run if the source has become another cluster, as after a restore or a rebuild, is in another

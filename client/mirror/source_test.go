@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -134,7 +134,7 @@ func (s *switching) NewStream(ctx context.Context, d *grpc.StreamDesc, method st
 }
 
 func TestSourceRebuiltDuringRun(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, behind := range []bool{false, true} {
 		t.Run(fmt.Sprint("behind ", behind), func(t *testing.T) {
 			t.Parallel()

@@ -10,8 +10,8 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // change is a put or a delete of a key in the copy.
@@ -30,7 +30,7 @@ func (c change) op() client.Op {
 }
 
 // retries bounds the waits between attempts to write.
-var retries = backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}
+var retries = clock.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 
 // write applies changes and records that the copy is complete up to rev. It uses one transaction,
 // or several if the cluster refuses one as too large.

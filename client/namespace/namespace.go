@@ -12,9 +12,9 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/internal/namespaced"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/errcode"
 )
 
 // Option restricts a client from client.New to the keys below a prefix. The prefix may contain any

@@ -20,10 +20,10 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/namespace"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/protocol/errcode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testnode.ForExamples(m, &endpoints)) }

@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/client/keyspace"
 	"github.com/coordd/coordd/client/namespace"
-	"github.com/coordd/coordd/internal/services/keyspace"
 	"github.com/coordd/coordd/internal/test/must"
 )
 

@@ -11,8 +11,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/typed/internal/document"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // ErrConditionFailed is returned by a write if one of its conditions is false.
@@ -36,7 +35,7 @@ func (e *DecodeError) Error() string {
 func (e *DecodeError) Unwrap() error { return e.Err }
 
 // conflicts bounds the waits between the attempts of an update.
-var conflicts = backoff.Policy{Min: 2 * time.Millisecond, Max: 500 * time.Millisecond}
+var conflicts = clock.Backoff{Min: 2 * time.Millisecond, Max: 500 * time.Millisecond}
 
 // codec converts between values and their stored form.
 type codec[T any] interface {
@@ -71,7 +70,7 @@ func merge[T any](key string, v T, old, defaults []byte) ([]byte, error) {
 	if err := json.Unmarshal(data, new(T)); err != nil {
 		return nil, fmt.Errorf("typed: cannot write the value for %q, because its type could not read the new value: %w", key, err)
 	}
-	if data, err = document.Merge(reflect.TypeFor[T](), data, old, defaults); err != nil {
+	if data, err = mergeJSON(reflect.TypeFor[T](), data, old, defaults); err != nil {
 		return nil, fmt.Errorf("typed: cannot write the value for %q: %w", key, err)
 	}
 	return data, nil
@@ -79,7 +78,7 @@ func merge[T any](key string, v T, old, defaults []byte) ([]byte, error) {
 
 func (plain[T]) decode(kv *kvpb.KeyValue) (T, error) {
 	var v, zero T
-	if err := document.Unmarshal(kv.Value, &v); err != nil {
+	if err := unmarshalJSON(kv.Value, &v); err != nil {
 		return zero, &DecodeError{Key: string(kv.Key), Err: err}
 	}
 	return v, nil

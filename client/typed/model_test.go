@@ -22,8 +22,7 @@ import (
 	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // In the model, each write has a new positive number as its value. These stand for the other states of a key.
@@ -270,8 +269,8 @@ func (w *world) outage(compact bool) {
 }
 
 func TestAgainstModel(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 0)
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 0)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, seed)
 		w.watch()

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/client/typed/internal/document"
 )
 
 // WithDefaults returns a copy of v that takes the fields that a stored value lacks from the initial
@@ -59,7 +58,7 @@ func (v *Value[T]) with(change func(*options[T])) *Value[T] {
 	o.reported = &reported{last: revisions{}}
 	change(&o)
 	w := *v
-	if t := reflect.TypeFor[T](); document.Opaque(t) && (o.defaults != nil || o.unknown != ignoreUnknown) {
+	if t := reflect.TypeFor[T](); isOpaque(t) && (o.defaults != nil || o.unknown != ignoreUnknown) {
 		w.err = fmt.Errorf("typed: the fields of %q are not known, because %v encodes or decodes itself: "+
 			"remove those methods, or use only WithValidation", v.key, t)
 	}
@@ -109,17 +108,17 @@ func (o options[T]) decode(kv *kvpb.KeyValue) (zero T, _ error) {
 // parse decodes and checks a value. It also returns the paths of the unknown fields.
 func (o options[T]) parse(data []byte) (v T, unknown []string, err error) {
 	if o.strictUTF8 {
-		if err := document.CheckUTF8(data); err != nil {
+		if err := checkUTF8(data); err != nil {
 			return v, nil, err
 		}
 	}
-	if data, unknown, err = document.Complete(reflect.TypeFor[T](), data, o.defaults); err != nil {
+	if data, unknown, err = completeJSON(reflect.TypeFor[T](), data, o.defaults); err != nil {
 		return v, nil, err
 	}
 	if len(unknown) > 0 && o.unknown == refuseUnknown {
 		return v, unknown, errors.New(describe(unknown))
 	}
-	err = document.Unmarshal(data, &v)
+	err = unmarshalJSON(data, &v)
 	for _, check := range o.checks {
 		if err == nil {
 			err = check(v)

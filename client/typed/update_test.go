@@ -10,8 +10,7 @@ import (
 
 	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // checked decodes itself, as types that validate their fields do.
@@ -62,7 +61,7 @@ func checkUpdate[T any](t *testing.T, stored, want string, change func(*T)) {
 }
 
 func TestUpdateChangesOnlyWhatItsFunctionChanges(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const large = "9007199254740993"
 	step := func(m *mixed) { m.Step++ }
 	first := func(m *mixed) { m.Any.([]any)[0] = 1 }
@@ -210,9 +209,9 @@ func randomTree(r *rand.Rand) newer {
 // An update by the older version has the same effect as the same function on a plain value of the newer one. It is
 // refused exactly if it changes an element of a slice that the older version cannot hold.
 func TestUpdateAgainstANewerType(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ctx, c := start(t)
-	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	r := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	for range 60 {
 		old, current := typed.NewValue(c, "k", older{}), typed.NewValue(c, "k", newer{})
 		if r.IntN(2) == 0 {

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // terminateBlocked runs a command, and sends SIGTERM when blocked returns. The command must die by that signal, and
@@ -47,7 +47,7 @@ func namedPipe(t *testing.T) string {
 }
 
 func TestSignalEndsBlockedOutput(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	args, url := serverFlags(t)
 	out, done, stop := background(t, args...)
 	defer stop()
@@ -90,7 +90,7 @@ func TestSignalEndsBlockedOutput(t *testing.T) {
 }
 
 func TestSignalEndsBlockedInput(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	pipe := namedPipe(t)
 	said := terminateBlocked(t, os.Stdout, []string{"--config-file", pipe}, func(string) {
 		w := must.Get(os.OpenFile(pipe, os.O_WRONLY, 0))(t) // returns when the program has opened the pipe

@@ -12,17 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/chaos"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
-	"github.com/coordd/coordd/cmd/coordd/internal/local"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/archive/replay"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/local"
+	"github.com/coordd/coordd/cmd/coordd/offline"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/backup/replay"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // passedFlags are the flags of a member that coordd cluster passes to all its members. The others would differ between
@@ -80,7 +75,7 @@ To move the WALs, stop the cluster, move each coordd-data/mN/member/wal to DIR/m
 			}
 		}
 		if err := runCluster(cmd.Context(), want, f.Changed, stdout); err != nil {
-			return status(fail(stderr, err))
+			return exitStatus(fail(stderr, err))
 		}
 		return nil
 	}
@@ -90,19 +85,19 @@ To move the WALs, stop the cluster, move each coordd-data/mN/member/wal to DIR/m
 		Hidden:             true,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, flags []string) error {
-			defer interrupt.Postpone(cmd.Context())() // as for every member
-			fatal.Disable()
+			defer cli.PostponeInterrupt(cmd.Context())() // as for every member
+			cli.DisableFatal()
 			return local.RunMember(cmd.Context(), flags)
 		},
 	})
 	for _, sub := range c.Commands() { // The exit code 1 of cluster itself would look like a violation in chaos.
 		sub.SetFlagErrorFunc(func(at *cobra.Command, err error) error {
-			return exit.With(exit.Arguments, cliargs.AdviseFlag(at.Flags(), at.CommandPath(), err))
+			return cli.WithExit(cli.ExitArguments, cli.AdviseFlag(at.Flags(), at.CommandPath(), err))
 		})
 		if check := sub.Args; check != nil {
 			sub.Args = func(at *cobra.Command, args []string) error {
 				if err := check(at, args); err != nil {
-					return exit.With(exit.Arguments, err)
+					return cli.WithExit(cli.ExitArguments, err)
 				}
 				return nil
 			}
@@ -116,7 +111,7 @@ func noSubCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	hint := cliargs.Similar(c, args[0])
+	hint := cli.Similar(c, args[0])
 	if args[0] == "status" {
 		hint = " (did you mean `coordd status`?)"
 	}
@@ -134,7 +129,7 @@ func runCluster(ctx context.Context, c local.Cluster, given func(string) bool, o
 			"add --cacert to their commands, as shown below.\n"+
 			"For a cluster without TLS, choose another --data-dir, or move %[1]s away.\n", keytext.Printable(c.Dir))
 	}
-	defer interrupt.Postpone(ctx)() // the members have their own time to stop
+	defer cli.PostponeInterrupt(ctx)() // the members have their own time to stop
 	return local.Run(ctx, c, out)
 }
 
@@ -149,10 +144,10 @@ func onCluster(c *cobra.Command, dir *string, work clusterWork) *cobra.Command {
 			r.Text, err = work(c.Context(), r.Cluster, args)
 		}
 		switch {
-		case errors.Is(err, chaos.ErrViolation):
-			return status(1)
+		case errors.Is(err, local.ErrViolation):
+			return exitStatus(1)
 		case c.Context().Err() != nil && (err != nil || r.Text == ""): // Work that is complete prints its result.
-			return exit.ErrInterrupted
+			return cli.ErrInterrupted
 		case err == nil:
 			_, err = io.WriteString(c.OutOrStdout(), r.Text)
 		}
@@ -172,7 +167,7 @@ func newMemberActions(dir *string) (all []*cobra.Command) {
 		"wipe <member>":   "Kill a member and delete its data, if the others are a working quorum",
 	} {
 		c := &cobra.Command{Use: use, Short: short, Long: short + ".\nThe member is m1, m2 and so on, or leader."}
-		c.Args = cliargs.Arguments(strings.Count(use, "<"), 1, "the name of a member, such as m1, or leader")
+		c.Args = cli.Arguments(strings.Count(use, "<"), 1, "the name of a member, such as m1, or leader")
 		all = append(all, onCluster(c, dir, func(ctx context.Context, _ local.Cluster, args []string) (string, error) {
 			r, err := local.Do(ctx, *dir, local.Request{Action: c.Name(), Member: strings.Join(args, "")})
 			return r.Text, err
@@ -185,7 +180,7 @@ func newChaos(dir *string) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "chaos",
 		Short: "Cause faults under a load, and check writes, a watch and a lock",
-		Args:  cliargs.Arguments(0, 0, "no arguments (set its duration with --for)"),
+		Args:  cli.Arguments(0, 0, "no arguments (set its duration with --for)"),
 		Long: `Kills, stops, pauses and wipes members, one at a time, and prints how long its writes have paused.
 After each fault, it brings the member back and waits until all members serve. The same --seed repeats the faults,
 but not the timing within the cluster.
@@ -200,8 +195,8 @@ password. Because of the crashes, "coordd status" may call the cluster degraded 
 	seed := c.Flags().Uint64("seed", 0, "number that determines the sequence of faults; 0 for a random one")
 	return onCluster(c, dir, func(ctx context.Context, running local.Cluster, _ []string) (string, error) {
 		defer surviveClosedPipes()()
-		defer interrupt.Postpone(ctx)() // an interrupted run must undo its fault
-		return "", chaos.Run(waiting.Silent(ctx), running, *duration, cmp.Or(*seed, 1+rand.Uint64N(999_999)), c.OutOrStdout())
+		defer cli.PostponeInterrupt(ctx)() // an interrupted run must undo its fault
+		return "", local.RunChaos(cli.WithoutNotices(ctx), running, *duration, cmp.Or(*seed, 1+rand.Uint64N(999_999)), c.OutOrStdout())
 	})
 }
 
@@ -212,9 +207,9 @@ func newClusterRestore(dir *string) *cobra.Command {
 		Long: "Builds new data for all members from the archive, and restarts the members with them. It takes the\n" +
 			"newest state, unless --at, --rev or --position names another one. The former data are moved aside,\n" +
 			"to before-restore-N in the data directory.",
-		Args: cliargs.Arguments(0, 0, "no arguments; put a time with spaces in quotes"),
+		Args: cli.Arguments(0, 0, "no arguments; put a time with spaces in quotes"),
 	}
-	from, at := offline.ArchiveFlags{}, cliargs.TimeFlag{}
+	from, at := offline.ArchiveFlags{}, cli.TimeFlag{}
 	from.Register(c.Flags())
 	at.Register(c.Flags(), "at", "restore the state at this time")
 	revision := c.Flags().Int64("rev", 0, "restore this revision")

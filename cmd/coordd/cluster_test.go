@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/local"
+	"github.com/coordd/coordd/cmd/coordd/local"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -31,7 +31,7 @@ type localCluster struct {
 
 // newLocalCluster chooses the ports, and a directory whose path is too long for the address of a socket.
 func newLocalCluster(t *testing.T) *localCluster {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long,", 30))
 	return &localCluster{t: t, dir: dir, base: testport.Reserve(t, 22)}
 }
@@ -241,7 +241,7 @@ func TestClusterTakesTheFlagsThatDoctorAdvises(t *testing.T) {
 		advertise-client-urls listen-peer-urls cert-file key-file trusted-ca-file peer-cert-file peer-client-cert-file
 		peer-cert-allowed-cn auto-tls leader-priority refuse-when-slow config-file rebuild name`)
 	cluster, member, found := newCluster(nil, nil), embed.Flags(), 0
-	for _, path := range must.Get(filepath.Glob("../../internal/operator/doctor/*.go"))(t) {
+	for _, path := range must.Get(filepath.Glob("../../doctor/*.go"))(t) {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}
@@ -265,7 +265,7 @@ func TestClusterTakesTheFlagsThatDoctorAdvises(t *testing.T) {
 
 // The data are deleted, but not the snapshots. The command names the steps that work for a local cluster.
 func TestClusterAgainBesideItsSnapshots(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	c, backups := newLocalCluster(t), filepath.Join(t.TempDir(), "backups")
 	line := c.line() + "--backup-interval 1s --backup-keep 1000 --backup-dir " + backups
 	out, done, stop := background(t, strings.Fields(line)...)

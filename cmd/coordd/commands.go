@@ -11,10 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -25,7 +23,7 @@ func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
 // command runs a sub-command and returns the exit code, or interrupted. The name is that of the program in help and errors.
 func command(ctx context.Context, name string, args []string, stdout, stderr io.Writer) int {
-	stdout, stderr = interrupt.Writer(ctx, stdout), interrupt.Writer(ctx, stderr)
+	stdout, stderr = cli.InterruptibleWriter(ctx, stdout), cli.InterruptibleWriter(ctx, stderr)
 	root := newRoot(stdout, stderr)
 	root.Use = name
 	root.SetArgs(args)
@@ -37,7 +35,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 		if args[0] == "restore" || args[0] == "recover" {
 			return fail(stderr, fmt.Errorf("%q is not a valid flag or command; %s", args[0], waysToRestore))
 		}
-		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], cliargs.Similar(root, args[0])))
+		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], cli.Similar(root, args[0])))
 	}
 	err := root.ExecuteContext(ctx)
 	if code, ok := errors.AsType[exitCode](err); ok {
@@ -88,18 +86,18 @@ func commandFirst(args []string) []string {
 
 // withSuggestion adds to an error about an unknown flag of c the flags that the user may have meant.
 func withSuggestion(c *cobra.Command, err error) error {
-	if joined := cliargs.JoinedFlag(err); joined != nil {
+	if joined := cli.JoinedFlag(err); joined != nil {
 		return joined
 	}
-	if question := cliargs.SuggestFlag(c.Flags(), err); question != "" {
-		return exit.Advise(err, question)
+	if question := cli.SuggestFlag(c.Flags(), err); question != "" {
+		return cli.Advise(err, question)
 	}
 	return err
 }
 
 // finish reports the error of a command, and returns the exit code, or interrupted.
 func finish(stderr io.Writer, err error) int {
-	if errors.Is(err, exit.ErrInterrupted) {
+	if errors.Is(err, cli.ErrInterrupted) {
 		return interrupted
 	}
 	return ctl.Report(stderr, err)
@@ -107,7 +105,7 @@ func finish(stderr io.Writer, err error) int {
 
 // execute runs one of etcd's programs for users and returns the exit code, or interrupted.
 func execute(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) int {
-	stdout, stderr = interrupt.Writer(ctx, stdout), interrupt.Writer(ctx, stderr)
+	stdout, stderr = cli.InterruptibleWriter(ctx, stdout), cli.InterruptibleWriter(ctx, stderr)
 	cobra.EnablePrefixMatching = true // as in these programs
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -138,7 +136,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 			RunE:  func(*cobra.Command, []string) error { return embed.WriteSample(stdout) },
 		},
 	} {
-		cliargs.ReadAsTyped(c)
+		cli.ReadAsTyped(c)
 		root.AddCommand(c)
 	}
 	for _, c := range ctl.Commands() {
@@ -151,7 +149,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 		Use:   "version",
 		Short: "Print the versions",
 		Args:  cobra.NoArgs,
-		RunE:  func(*cobra.Command, []string) error { return status(printVersion(stdout, stderr, true)) },
+		RunE:  func(*cobra.Command, []string) error { return exitStatus(printVersion(stdout, stderr, true)) },
 	})
 	root.InitDefaultHelpCmd() // otherwise help has no group, and Find does not find it
 	groupByTask(root)
@@ -161,7 +159,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 // addStart adds the sub-command start to c. All flags belong to start, so errors about flags before it name it.
 func addStart(c, start *cobra.Command) {
 	c.AddCommand(start)
-	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return cliargs.TrimLists(cmd.Flags()) }
+	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return cli.TrimLists(cmd.Flags()) }
 	c.RunE = func(*cobra.Command, []string) error { return c.Help() }
 	c.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {
@@ -177,8 +175,8 @@ func addStart(c, start *cobra.Command) {
 	})
 }
 
-// status returns an exit code as an error, or nil for 0.
-func status(code int) error {
+// exitStatus returns an exit code as an error, or nil for 0.
+func exitStatus(code int) error {
 	if code == 0 {
 		return nil
 	}

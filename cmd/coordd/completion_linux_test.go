@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // TestCompletion sources the scripts for bash, zsh and fish in these shells, and completes lines.
 func TestCompletion(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	cfg := embed.NewTestConfig(t.TempDir())
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
 	cfg.AdvertiseClientURLs = []string{"http://store.example:2379"}

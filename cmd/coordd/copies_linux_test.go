@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // copier is a process with a TMPDIR of its own.
@@ -92,7 +92,7 @@ func compressedSnapshot(t *testing.T) (url, path string) {
 }
 
 func TestAbruptEndLeavesNoCopy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	url, snapshot := compressedSnapshot(t)
 	member := " --command-timeout 1m --dial-timeout 1m --endpoints " + url
 	revert := `exec "$0" revert k/ --prefix --dry-run --limit 0 --from-snapshot ` + snapshot + member

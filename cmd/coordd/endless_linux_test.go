@@ -10,12 +10,12 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
 func TestEndlessFilesAreRefused(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ca := testcert.New(t)
 	pair := ca.Issue(t.TempDir(), "a", "127.0.0.1")
 	folder := t.TempDir()

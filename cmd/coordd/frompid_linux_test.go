@@ -15,8 +15,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -59,7 +58,7 @@ func plannedDir(t *testing.T, pid string) (dir, stderr string) {
 }
 
 func TestFromPID(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir := must.Get(filepath.EvalSymlinks(t.TempDir()))(t)
 	pid := startMemberIn(t, dir, nil)
 	before := must.Get(os.Getwd())(t)
@@ -122,13 +121,13 @@ func TestFromPIDRefusesAnotherUser(t *testing.T) {
 }
 
 func TestFromPIDComparesMounts(t *testing.T) {
-	if !testmount.Inside(t) {
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	dir := must.Get(filepath.EvalSymlinks(t.TempDir()))(t)
 	volume := filepath.Join(dir, "volume")
 	must.OK(t, os.Mkdir(volume, 0o700))
-	testmount.Bind(t, t.TempDir(), volume, false)
+	testenv.BindMount(t, t.TempDir(), volume, false)
 	pid := startMemberIn(t, dir, &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS})
 	if got, stderr := plannedDir(t, pid); got != volume+"/$data" {
 		t.Errorf("with the same files in both namespaces, the plan is for %q: %s", got, stderr)
@@ -140,8 +139,8 @@ func TestFromPIDComparesMounts(t *testing.T) {
 }
 
 func TestMemberKnowsItsContainer(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	for flags, want := range map[uintptr]uint32{0: 0, syscall.CLONE_NEWPID: 1} {

@@ -17,8 +17,8 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/spelling"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy/tcp"
 )
@@ -83,11 +83,11 @@ func runProxy(
 		Outputs: []string{"default"},
 	}, stdout, stderr)
 	if err != nil {
-		return status(fail(stderr, err))
+		return exitStatus(fail(stderr, err))
 	}
 	defer surviveClosedPipes()()
 	if err := cmp.Or(run(ctx, lg), closeLog()); err != nil {
-		return status(fail(stderr, err))
+		return exitStatus(fail(stderr, err))
 	}
 	return nil
 }
@@ -247,9 +247,9 @@ func (o *gatewayFlags) verify(ctx context.Context, url string) error {
 	if err != nil {
 		return fmt.Errorf("--trusted-ca-file: %w", err)
 	}
-	ctx, cancel := nettimeout.WithTimeout(ctx, verifyTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	conn, err := nettimeout.Dial(ctx, "tcp", address)
+	conn, err := dial.Dial(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // Clients reach a member through the gateway, which ends by a signal although clients are connected.
 func TestGateway(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	args, url := serverFlags(t)
 	member, ended, stopMember := background(t, args...)
 	defer stopMember()

@@ -23,19 +23,19 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/spelling"
 	"github.com/coordd/coordd/pkg/transport"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/proxy"
+	"github.com/coordd/coordd/secret"
 )
 
 // grpcProxyFlags are the flags of coordd grpc-proxy start.
 type grpcProxyFlags struct {
-	files usertext.Files
+	files userfile.TextFiles
 
 	listen, metrics string
 	cfg             proxy.Config
@@ -294,7 +294,7 @@ func (o *grpcProxyFlags) resolverCredentials(context.Context) (user, password st
 	if err != nil {
 		return "", "", fmt.Errorf("--resolver-password-file: %w", err)
 	}
-	password, _, _ = strings.Cut(string(usertext.Decode(b)), "\n")
+	password, _, _ = strings.Cut(string(userfile.DecodeText(b)), "\n")
 	if password = strings.TrimSuffix(password, "\r"); password == "" {
 		return "", "", fmt.Errorf("--resolver-password-file: the first line of %s is empty: write the password there", o.resolverPassword)
 	}
@@ -345,7 +345,7 @@ const followInterval = time.Minute
 
 // follow replaces the endpoints when the SRV records change, until ctx ends.
 func (o *grpcProxyFlags) follow(ctx context.Context, p *proxy.Proxy, lg *zap.Logger) {
-	for backoff.Sleep(ctx, followInterval) == nil {
+	for clock.Sleep(ctx, followInterval) == nil {
 		found, err := discovery.Endpoints(ctx, net.DefaultResolver, o.srv, o.srvName, o.insecureSRV)
 		if err == nil {
 			err = p.SetEndpoints(found...)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -69,7 +69,7 @@ func TestGRPCProxyFlags(t *testing.T) {
 
 // The proxy lists itself as the only member, and has the metrics of a member that requires a certificate.
 func TestGRPCProxyStandsForMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ca := testcert.New(t)
 	pair := ca.Issue(t.TempDir(), "", "127.0.0.1")
 	args, url := serverFlags(t)

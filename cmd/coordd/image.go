@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/disk/layout"
 )
 
 // Directories in images.

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // An interrupt also ends the script that has started a command.
 func TestInterruptEndsScript(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	args, url := serverFlags(t)
 	out, done, stop := background(t, args...)
 	defer stop()

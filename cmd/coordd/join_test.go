@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // Three members whose flags differ only in name, directory and addresses found a cluster. A member whose
 // directory was deleted takes its old place. A member that waits for others ends with a signal.
 func TestJoin(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir, base := t.TempDir(), testport.Reserve(t, 6)
 	var join []string
 	for i := range 3 {

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // edit reports keys and sizes of the window in raw mode until q is typed. On ^Z it suspends its group, as vi does.
@@ -232,7 +232,7 @@ func releasesFifo(p *person) {
 
 // terminalLab starts a server. It returns a directory with the programs, and the command lock without a name.
 func terminalLab(t *testing.T) (programs, lock string) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	err := osexec.Command("bash", "-c", "type stty && timeout --version | grep -q GNU").Run()
 	if err != nil && os.Getenv("COORDD_TEST_CLIENTS") != "required" {
 		t.Skip("needs bash and GNU coreutils:", err)

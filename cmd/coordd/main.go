@@ -18,17 +18,13 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
-	"github.com/coordd/coordd/cmd/coordd/internal/job"
-	"github.com/coordd/coordd/cmd/coordd/internal/manual"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/cmd/coordd/job"
+	"github.com/coordd/coordd/cmd/coordd/manual"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/syserr"
-	"github.com/coordd/coordd/internal/disk/diskfull"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/syserr"
 )
 
 const (
@@ -50,7 +46,7 @@ const (
 
 func main() {
 	job.Guard()
-	fatal.Watch()
+	cli.WatchFatal()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	interruptIgnored := signal.Ignored(syscall.SIGINT) // a shell script starts background commands like this
 	signals := make(chan os.Signal, 1)
@@ -67,18 +63,18 @@ func main() {
 		cancel(s)
 		for begin := time.Now(); time.Since(begin) < sameSignalTime; s = next() {
 		}
-		fatal.Clean()
+		cli.Cleanup()
 		os.Exit(dieBy(s, 0))
 	}()
-	limited := interrupt.WithLimit(ctx, func() {
+	limited := cli.WithInterruptLimit(ctx, func() {
 		cause := context.Cause(ctx)
-		fatal.Clean()
-		fail(os.Stderr, fmt.Errorf("%w, but did not stop within %v; exiting without cleanup", cause, interrupt.Limit))
+		cli.Cleanup()
+		fail(os.Stderr, fmt.Errorf("%w, but did not stop within %v; exiting without cleanup", cause, cli.InterruptLimit))
 		os.Exit(dieBy(cause, interruptedCode))
 	})
 	code := run(withNotices(limited), os.Args, os.Environ(), os.Stdout, os.Stderr)
 	// Work that the command has abandoned may still have a copy.
-	fatal.Clean()
+	cli.Cleanup()
 	switch code {
 	case endedBySignal:
 		code = dieBy(context.Cause(ctx), 0)
@@ -95,10 +91,10 @@ func main() {
 // withNotices makes commands say what they wait for. Scripts for etcd's programs get no lines that these lack.
 func withNotices(ctx context.Context) context.Context {
 	onTerminal := term.IsTerminal(int(os.Stderr.Fd()))
-	if name, _ := cliargs.SplitProgram(os.Args); !onTerminal && (name == "etcdctl" || name == "etcdutl") {
+	if name, _ := cli.SplitProgram(os.Args); !onTerminal && (name == "etcdctl" || name == "etcdutl") {
 		return ctx
 	}
-	return waiting.WithNotices(ctx, interrupt.Writer(ctx, os.Stderr), onTerminal)
+	return cli.WithNotices(ctx, cli.InterruptibleWriter(ctx, os.Stderr), onTerminal)
 }
 
 // signalError is the cause of a context that a signal has ended.
@@ -122,17 +118,17 @@ func dieBy(cause error, survived int) int {
 	if s.harmless {
 		return 128 + int(s.signal) // as a shell reports a death by signal
 	}
-	return fatal.Raise(s.signal)
+	return cli.RaiseSignal(s.signal)
 }
 
 // surviveClosedPipes makes writes to a standard stream that nobody can read any more return an
 // error, instead of killing the process, until the returned function is called.
-func surviveClosedPipes() (stop func()) { return fatal.Claim(syscall.SIGPIPE) }
+func surviveClosedPipes() (stop func()) { return cli.ClaimSignals(syscall.SIGPIPE) }
 
 // run runs the program with its arguments, of which the first is the name that it was called by,
 // and its environment. It returns the exit code, endedBySignal or interrupted.
 func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	name, args := cliargs.SplitProgram(args)
+	name, args := cli.SplitProgram(args)
 	if name != "etcd" && name != "etcdctl" && name != "etcdutl" {
 		args = commandFirst(args)
 	}
@@ -184,7 +180,7 @@ func oneLine(err error) string {
 			text += "; " + line
 		}
 	}
-	if syserr.Is(err, syscall.ENOSPC) && !diskfull.HasAdvice(err) {
+	if syserr.Is(err, syscall.ENOSPC) && !syserr.HasFullDiskAdvice(err) {
 		text += "; make room on the disk, then start again"
 	}
 	return keytext.Printable(text)

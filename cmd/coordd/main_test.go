@@ -22,10 +22,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/disk/diskfull"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/pkg/syserr"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -101,7 +101,7 @@ func backgroundWith(notices bool, args []string) (out *output, done chan int, st
 	ctx, cancel := context.WithCancelCause(context.Background())
 	out, done = newOutput(), make(chan int, 1)
 	if notices {
-		ctx = waiting.WithNotices(ctx, out, true)
+		ctx = cli.WithNotices(ctx, out, true)
 	}
 	go func() { done <- run(ctx, append([]string{"coordd"}, args...), nil, out, out) }()
 	stop = sync.OnceValue(func() int {
@@ -216,7 +216,7 @@ func TestOneLine(t *testing.T) {
 		{full, "write f: no space left on device; make room on the disk, then start again"},
 		{vfs.CheckFree(func(string) (int64, error) { return 0, nil }, "d", 1<<20),
 			"no space left on device: the disk with d has 0 MB free, but 1 MB are needed: make room on the disk"},
-		{fmt.Errorf("%w; make room", diskfull.Advised(full)), "write f: no space left on device; make room"},
+		{fmt.Errorf("%w; make room", syserr.AdviseFullDisk(full)), "write f: no space left on device; make room"},
 	} {
 		if got := oneLine(x.err); got != x.want {
 			t.Errorf("%q, want %q", got, x.want)
@@ -252,7 +252,7 @@ func TestCalledEtcd(t *testing.T) {
 }
 
 func TestServe(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	args, url := serverFlags(t)
 	out, done, stop := background(t, args...)
 	out.wait(t, `"msg":"ready to serve client requests"`, 1, done)
@@ -297,7 +297,7 @@ func TestServe(t *testing.T) {
 }
 
 func TestCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir, base := filepath.Join(t.TempDir(), "data"), testport.Reserve(t, 22)
 	args := []string{"cluster", "--data-dir", dir, "--base-port", fmt.Sprint(base)}
 	out, done, stop := background(t, args...)
@@ -334,7 +334,7 @@ func TestCluster(t *testing.T) {
 
 // The printed commands work when a shell runs them, also with TLS and in another directory.
 func TestClusterWithTLS(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Setenv("PATH", "") // so that no installed program is found
 	dir := filepath.Join(t.TempDir(), "it's here")
 	args := []string{"cluster", "--size", "1", "--tls", "--data-dir", dir, "--base-port", fmt.Sprint(testport.Reserve(t, 2))}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/manual"
+	"github.com/coordd/coordd/cmd/coordd/manual"
 )
 
 func newManual() *cobra.Command {

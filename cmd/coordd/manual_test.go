@@ -10,15 +10,15 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
-	"github.com/coordd/coordd/cmd/coordd/internal/manual"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/manual"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The program prints all that the sources of messages, alerts, charts and packages cite, far from the repository.
 func TestManualHasAllThatIsCited(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	var (
 		source  = regexp.MustCompile(`\.(go|proto|js|java|py|json|ya?ml|tpl|txt|env|service|conf|sh|html)$`)
 		skipped = regexp.MustCompile(`^(\.git|tests|testdata|node_modules)$`)
@@ -65,7 +65,7 @@ func TestManualHasAllThatIsCited(t *testing.T) {
 }
 
 func TestManual(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const section = `^## Connection\n\n[^#]*(md#[^#]*)*$`
 	for _, c := range []struct {
 		args, want string
@@ -97,7 +97,7 @@ func TestManual(t *testing.T) {
 }
 
 func TestManualFindsCommands(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, c := range newRoot(io.Discard, io.Discard).Commands() {
 		if !c.Hidden && len(manual.Search([]string{c.Name()})) == 0 {
 			t.Errorf("no section is found for the command %s", c.Name())

@@ -23,10 +23,10 @@ import (
 
 	"github.com/coordd/coordd/checks"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/proxy"
+	"github.com/coordd/coordd/secret"
 )
 
 var writeMetrics = flag.Bool("write", false, "write the tables of docs/metrics.md")

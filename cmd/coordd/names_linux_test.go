@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // oddNames contain the syntax of shells. Each has the mark zq. If a shell runs a part of one, the file ran appears.
@@ -201,7 +201,7 @@ var suggestion = regexp.MustCompile("(`|\\bcoordd )[a-z]+[^`.,;:\n]* \\S*zq")
 
 // Each hint does what it says when it is pasted into a shell.
 func TestHintsWithOddNames(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	env := clusterForNames(t)
 	serial := 0
 	for path, uses := range nameUses {
@@ -282,7 +282,7 @@ type tabbed struct{ typed, last string }
 
 // The shells complete ordinary names, and neither run nor change the others.
 func TestCompletionWithOddNames(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	env := clusterForNames(t)
 	ordinary := []string{"alice", "db admin", "db reader", "x-y=z"}
 	for _, name := range slices.Concat(oddNames, ordinary, []string{"alice\tx", "alice\nx", "_activeHelp_ zq"}) {

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -53,7 +53,7 @@ func TestSystemdReady(t *testing.T) {
 
 // A member without a quorum reports what it waits for, and is not ready.
 func TestSystemdWaiting(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	until := fakeSystemd(t)
 	args, _ := serverFlags(t)
 	port := testport.Reserve(t, 2)

@@ -19,9 +19,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -216,7 +216,7 @@ func TestEachCommandHasARowWithNames(t *testing.T) {
 }
 
 func TestNamesStayText(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Run("pipe", func(t *testing.T) { runNameRows(t, false) })
 	t.Run("terminal", func(t *testing.T) { runNameRows(t, true) })
 }

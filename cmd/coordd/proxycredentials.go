@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/secret"
 )
 
 // The steps to credentials. A gateway only probes, for which a user without rights is enough.
@@ -94,7 +94,7 @@ func checkNoUser(own *transport.ClientTLS) error {
 // withoutUser repeats checkNoUser before each handshake, because a renewal may bring the wrong files.
 func withoutUser(own *transport.ClientTLS) client.Option {
 	return client.WithDialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := nettimeout.Dial(ctx, network, address)
+		conn, err := dial.Dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}

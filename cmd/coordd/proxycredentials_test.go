@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/secret"
 )
 
 const patiently = " --dial-timeout=25s --command-timeout=25s"
@@ -60,7 +60,7 @@ func clusterWithSecret(t *testing.T) (member, asRoot string) {
 }
 
 func TestClusterWithSecret(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, _ := clusterWithSecret(t)
 	plain := fmt.Appendf(nil, `{"size":1,"basePort":%d}`, testport.Reserve(t, 2))
 	must.OK(t, os.Mkdir("plain", 0o700), os.WriteFile("plain/cluster.json", plain, 0o600))
@@ -81,7 +81,7 @@ func TestClusterWithSecret(t *testing.T) {
 }
 
 func TestProxiesRefuseWrongCredentials(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, _ := clusterWithSecret(t)
 	flags := " start --listen-addr 127.0.0.1:0" + member + " "
 	for more, want := range map[string]string{
@@ -99,7 +99,7 @@ func TestProxiesRefuseWrongCredentials(t *testing.T) {
 }
 
 func TestGatewayWithCredentials(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, asRoot := clusterWithSecret(t)
 	succeeds(t, "credentials gateway --out gateway"+asRoot)
 	address := testport.Address(t)
@@ -117,7 +117,7 @@ func TestGatewayWithCredentials(t *testing.T) {
 
 // The proxy lends no rights, and serves at each step of a change of the secret.
 func TestGRPCProxyWithCredentials(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, asRoot := clusterWithSecret(t)
 	const renew = "credentials proxy --proxy 127.0.0.1 --out proxy"
 	for _, line := range []string{renew, "user add web:pw", "user add other:pw", "user grant-role web shop", "put /shop/a hidden"} {
@@ -149,7 +149,7 @@ func TestGRPCProxyWithCredentials(t *testing.T) {
 
 // The files of a user arrive after the start of the proxy.
 func TestGRPCProxyChecksRenewedCredentials(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, asRoot := clusterWithSecret(t)
 	succeeds(t, "credentials proxy --proxy 127.0.0.1 --out proxy"+asRoot)
 	o := &grpcProxyFlags{credentials: "proxy", maxReceive: 1 << 20}

@@ -8,9 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/certexpiry"
-	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/secret"
 )
 
 // warnOfExpiry logs at once, and then daily, which certificates of the proxy's listener expire soon. Members cannot
@@ -19,7 +18,7 @@ func (o *grpcProxyFlags) warnOfExpiry(ctx context.Context, server *transport.Ser
 	for ctx.Err() == nil {
 		own := server.Certificate()
 		for _, c := range o.neededCertificates(own) {
-			if time.Until(c.NotAfter) >= certexpiry.Notice {
+			if time.Until(c.NotAfter) >= transport.ExpiryNotice {
 				continue
 			}
 			level := zap.WarnLevel
@@ -41,12 +40,12 @@ func (o *grpcProxyFlags) warnOfExpiry(ctx context.Context, server *transport.Ser
 func (o *grpcProxyFlags) neededCertificates(own *x509.Certificate) []*x509.Certificate {
 	read := func(file string) []*x509.Certificate {
 		content, _ := o.files.Read(file) // the flag may be empty
-		return credfiles.Certificates(content)
+		return secret.Certificates(content)
 	}
 	trusted := read(o.clients.TrustedCAFile)
 	known := slices.Concat(trusted, read(o.cluster.TrustedCAFile))
-	all := append(certexpiry.Served(own, read(o.clients.CertFile), known), own)
-	if last := certexpiry.Last(trusted); last != nil && !slices.ContainsFunc(all, last.Equal) {
+	all := append(transport.ServedCerts(own, read(o.clients.CertFile), known), own)
+	if last := transport.LastCert(trusted); last != nil && !slices.ContainsFunc(all, last.Equal) {
 		all = append(all, last)
 	}
 	return all

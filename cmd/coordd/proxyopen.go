@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // authCheckInterval is the timeout of the question whether authentication is on, and the pause before it is repeated.
@@ -35,7 +35,7 @@ func (o *grpcProxyFlags) warnOfOpenCluster(ctx context.Context, lg *zap.Logger) 
 				"authentication is off, and the proxy asks its clients for no certificate",
 				zap.String("next-step", "enable authentication (docs/rbac.md), or set --trusted-ca-file"))
 		}
-		if !unanswered || backoff.Sleep(ctx, authCheckInterval) != nil {
+		if !unanswered || clock.Sleep(ctx, authCheckInterval) != nil {
 			return
 		}
 	}

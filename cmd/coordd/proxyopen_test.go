@@ -8,12 +8,12 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestProxyWarnsOfOpenCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, asRoot := clusterWithSecret(t)
 	succeeds(t, "credentials proxy --proxy 127.0.0.1 --out proxy"+asRoot)
 	expectSilence := func(clientCA string) {

@@ -12,20 +12,20 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/base/memnet"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy"
 )
 
 // A session with the default TTL outlasts a restart at any moment between two renewals, even if another client delays
 // the stop, and the start takes 2 s.
 func TestSessionOutlastsRestartOfProxy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		const address = "proxy:1"
-		var network memnet.Network
+		var network transport.MemoryNetwork
 		toMember := client.WithGRPC(grpc.WithContextDialer(testnode.Start(t).Dialer()))
 		start := func() *proxy.Proxy {
 			p := must.Get(proxy.New(proxy.Config{Endpoints: []string{"node:1"}, Client: []client.Option{toMember}}))(t)

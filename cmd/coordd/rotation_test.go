@@ -6,15 +6,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/secret"
 )
 
 // The operator skips the first copy of the file, is told so, and then follows the stages.
 func TestSecretStatus(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, asRoot := clusterWithSecret(t)
 	old := strings.TrimSpace(succeeds(t, "secret list s"))
 	expect := func(file, stage, text string) {
@@ -53,7 +53,7 @@ func TestSecretStatus(t *testing.T) {
 }
 
 func TestRevokeAndIssueAtOnce(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	member, asRoot := clusterWithSecret(t)
 	must.OK(t, os.CopyFS("leaked", os.DirFS("shop")))
 	get := "get /shop/k" + member + patiently + " --credentials "

@@ -16,23 +16,19 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/checks"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
-	tty "github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/tracing"
 	"github.com/coordd/coordd/console"
+	"github.com/coordd/coordd/datadir/fstab"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/offsite"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // serve runs the server with its flags until ctx ends. Unless the name of the program is etcd, what it writes to a
 // terminal is meant for a person.
 func serve(ctx context.Context, name string, args, environ []string, stdout, stderr io.Writer) int {
-	toPerson := func(w io.Writer) bool { return name != "etcd" && tty.Of(w) != nil }
+	toPerson := func(w io.Writer) bool { return name != "etcd" && cli.TerminalOf(w) != nil }
 	loaded, err := embed.Load(args, environ)
 	_, isUsage := errors.AsType[*embed.UsageError](err)
 	switch {
@@ -55,7 +51,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	logTo, onReady := stderr, func(*embed.Node) {}
 	elsewhere := func(output string) bool { return output != "default" && output != "stderr" }
 	if loaded.Config.Log.Format == "" && toPerson(stderr) && !slices.ContainsFunc(loaded.Config.Log.Outputs, elsewhere) {
-		logTo = tty.PlainLog(stderr)
+		logTo = cli.PlainLog(stderr)
 		onReady = func(node *embed.Node) { loaded.Config.Logger.Info(readyLine(loaded.Config, node.ClientURLs())) }
 	}
 	lg, closeLog, err := embed.NewLogger(loaded.Config.Log, stdout, logTo)
@@ -63,7 +59,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 		return fail(stderr, err)
 	}
 	defer surviveClosedPipes()()
-	fatal.Disable()
+	cli.DisableFatal()
 	loaded.Config.Logger = lg
 	loaded.Config.ContainerPID = containerPID()
 	loaded.Config.ConsoleHandler = console.Handler
@@ -109,7 +105,7 @@ func usageHint(args []string, err error) string {
 			break
 		}
 	}
-	if question := cliargs.SimilarFlags(known, errtext.UnknownFlag(err)); question != "" {
+	if question := cli.SimilarFlags(known, errtext.UnknownFlag(err)); question != "" {
 		return hint + "; " + question
 	}
 	return hint
@@ -120,7 +116,7 @@ func runTraced(ctx context.Context, cfg *embed.Config, memory *memoryLimit, onRe
 	if !cfg.Tracing {
 		return runMember(ctx, cfg, memory, onReady)
 	}
-	e, err := tracing.New(ctx, cfg, cfg.Logger)
+	e, err := newTraceExporter(ctx, cfg, cfg.Logger)
 	if err != nil {
 		return err
 	}
@@ -161,7 +157,7 @@ func runOnce(
 		return false, err
 	}
 	// A member that is killed while its disk hangs keeps its ports open, so its stop has no limit.
-	defer interrupt.Postpone(ctx)()
+	defer cli.PostponeInterrupt(ctx)()
 	debug.FreeOSMemory() // the start needs more memory than the running member
 	var settled <-chan time.Time
 	for poll, ready := time.Tick(memoryPoll), node.Ready(); ctx.Err() == nil; {

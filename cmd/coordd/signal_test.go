@@ -19,13 +19,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // However the process that holds a lock ends, its command does not go on, nor does what that has
 // started.
 func TestLockSignals(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	heard := make(chan os.Signal, 1) // under nohup the programs begun here would ignore the signal, as we do; now they do not
 	signal.Notify(heard, syscall.SIGHUP)
 	defer signal.Stop(heard)
@@ -73,7 +73,7 @@ func TestLockSignals(t *testing.T) {
 // A signal ends a server that was started in any of the ways that change what signals do, and a
 // second one is not needed.
 func TestServerEndsBySignal(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, x := range []struct {
 		shell  string // starts the program with its arguments
 		signal syscall.Signal
@@ -96,7 +96,7 @@ func TestServerEndsBySignal(t *testing.T) {
 
 // A member works and ends although nobody reads its log, whether the reader is stuck or gone.
 func TestLogWithoutReader(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, gone := range []bool{false, true} {
 		r, w, err := os.Pipe()
 		if err != nil {
@@ -261,7 +261,7 @@ func openTerminal(t *testing.T) (keyboard, inside *os.File) {
 // On a terminal ^C is for the command to answer, and a lost lock takes with it what the command has
 // started, too.
 func TestLockOnTerminal(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	args, url := serverFlags(t)
 	out, done, stop := background(t, args...)
 	defer stop()

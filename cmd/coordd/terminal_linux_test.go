@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // onTerminal runs the program with its output on a pseudo-terminal, and returns what that shows. If until is set, it
@@ -71,7 +71,7 @@ func TestVersionOnATerminal(t *testing.T) {
 }
 
 func TestLogOnATerminal(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	args, url := serverFlags(t)
 	ready := "ready: coordd " + embed.Version + " serves clients at " + url + ", and the console at " + url + "/console/"
 	log := onTerminal(t, ready, nil, append([]string{"coordd"}, args...)...)

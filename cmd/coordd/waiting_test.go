@@ -14,14 +14,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // A process that waits for the others to found a cluster answers health checks, so that nobody restarts it, and says
 // what it waits for. When the others come, it begins to serve clients, and no connection is refused.
 func TestWaitingProcess(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir, base := t.TempDir(), testport.Reserve(t, 6)
 	peer := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", base+2*i+1) }
 	endpoint := fmt.Sprintf("127.0.0.1:%d", base)

@@ -15,10 +15,10 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/secret"
 )
 
 func virtual(t *testing.T, f func(*testing.T)) {
@@ -53,7 +53,7 @@ func hold(t *testing.T, c *client.Client) <-chan context.Context {
 }
 
 func TestDataAndClientsSurviveRestarts(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		test := func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestDataAndClientsSurviveRestarts(t *testing.T) {
 }
 
 func TestIsolatedHolderLosesItsLock(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	virtual(t, func(t *testing.T) {
 		cluster := coorddtest.Start(t, 3)
 		old, c := cluster.Leader(), cluster.Client()
@@ -134,7 +134,7 @@ func TestNewestFeaturesWorkAtOnce(t *testing.T) {
 }
 
 func TestSecret(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	virtual(t, func(t *testing.T) {
 		shared := secret.New()
 		cluster := coorddtest.Start(t, 3, func(cfg *embed.Config) { cfg.Secret = shared })

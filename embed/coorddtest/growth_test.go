@@ -10,12 +10,12 @@ import (
 	"github.com/coordd/coordd/embed/coorddtest"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // On Windows, these data outgrow the memory map twice, which must not stop the virtual time.
 func TestDataGrow(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := coorddtest.Start(t, 1).Client()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed/coorddtest"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // idleHour is the variable of the environment with which TestRest lasts an hour.
@@ -17,7 +17,7 @@ const idleHour = "COORDD_TEST_IDLE_HOUR"
 
 // The loops that rest wake up for a new lease.
 func TestRest(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := coorddtest.Start(t, 3).Node(0).Client()

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/codec"
-	"github.com/coordd/coordd/internal/base/undecoded"
+	"github.com/coordd/coordd/protocol"
 )
 
 // Options are the options of a Conn. The zero value is ready to use.
@@ -261,7 +261,7 @@ type call struct {
 	trailer []*metadata.MD // variables that receive the trailer
 	peers   []*peer.Peer   // variables that receive the peer
 	end     []func(error)  // functions to call at the end
-	// take gets the responses without decoding. It is nil unless the call has an [undecoded.Option].
+	// take gets the responses without decoding. It is nil unless the call has an [protocol.Undecoded].
 	take func(mem.BufferSlice)
 	sent
 }
@@ -283,7 +283,7 @@ func newCall(ctx context.Context, method string, opts []grpc.CallOption) (*call,
 			c.peers = append(c.peers, o.PeerAddr)
 		case grpc.OnFinishCallOption:
 			c.end = append(c.end, o.OnFinish)
-		case undecoded.Option:
+		case protocol.Undecoded:
 			c.take = o.Take
 		case grpc.PerRPCCredsCallOption:
 			if err := c.credentials(ctx, o); err != nil {

@@ -5,8 +5,8 @@
 package offsite
 
 import (
+	"github.com/coordd/coordd/archive/remote"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/backup/archive/remote"
 )
 
 // Driver returns the value for the field Driver of [embed.ArchiveOptions].

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -97,7 +97,7 @@ func (s *service) await(ok func(report) bool) (r report) {
 
 // The job follows the configuration, and continues after an orderly stop. The stopped process returns without its disk.
 func TestCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	s := &service{t: t, dir: t.TempDir(), processes: map[string]*exec.Cmd{}, reports: make(chan report)}
 	for range 2 * len(names) {
 		s.list += testport.Address(t) + " "

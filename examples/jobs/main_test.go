@@ -7,13 +7,13 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // Each job leaves its result.
 func TestJobs(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ctx, c := testnode.Context(t), testnode.Start(t).Client()
 	q := recipe.NewJobQueue(c, "jobs")
 	must.OK(t, q.Add(ctx, "one"))

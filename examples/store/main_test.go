@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // asProgram is an environment variable that makes the test binary run the example.
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 
 // The first calls succeed on a fresh folder, and on an existing one, each time in a new process.
 func TestProcesses(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir := t.TempDir()
 	for i := range 20 {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], filepath.Join(dir, strconv.Itoa(i/2)))

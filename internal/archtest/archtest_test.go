@@ -13,12 +13,12 @@ import (
 
 	"golang.org/x/tools/txtar"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // TestRepository applies the rules to this repository.
 func TestRepository(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tree, err := Load(os.DirFS("../.."))
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ func initRule(t *Tree, report func(Finding)) {
 
 // processWide are packages whose state belongs to the whole process, with the reason.
 var processWide = map[string]string{
-	"internal/disk/scratch": "a signal ends all users of the package",
+	"pkg/vfs": "a signal ends all users of the package",
 }
 
 // globalsRule reports package variables without an initial value, because they wait for an

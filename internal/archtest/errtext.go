@@ -14,21 +14,21 @@ type textSearch struct{ file, part string }
 
 // searchedAnyway has the searches that errtextRule permits, with the reason.
 var searchedAnyway = map[textSearch]string{
-	{"cmd/coordd/internal/exit/errors.go", "h.text"}:              "the table of hints for the texts of gRPC and crypto/tls",
-	{"internal/secret/server.go", "didn't provide a certificate"}: belowErrtext,
-	{"pkg/transport/refuse.go", "tls: bad record MAC"}:            belowErrtext,
+	{"cmd/coordd/cli/errors.go", "h.text"}:               "the table of hints for the texts of gRPC and crypto/tls",
+	{"secret/server.go", "didn't provide a certificate"}: belowErrtext,
+	{"pkg/transport/refuse.go", "tls: bad record MAC"}:   belowErrtext,
 
-	{"cmd/coordd/ctl/describe.go", "a.Endpoint"}:                       repeats,
-	{"cmd/coordd/main.go", "line"}:                                     repeats,
-	{"internal/operator/doctor/archive.go", "mistake"}:                 repeats,
-	{"internal/operator/doctor/members.go", `urls + ": `}:              repeats,
-	{"mvcc/backend/survey.go", `errDamaged.Error() + ": `}:             onlyShown,
-	{"cmd/coordd/ctl/mirror.go", ": "}:                                 onlyShown,
-	{"cmd/coordd/ctl/mirror.go", "destinationFlags"}:                   onlyShown,
-	{"cmd/coordd/internal/offline/unpack.go", "e.from"}:                onlyShown,
-	{"internal/base/keytext/printable.go", "Printable(cause.Error())"}: onlyShown,
-	{"internal/forming/rebuild/survey.go", "d.Root"}:                   onlyShown,
-	{"internal/operator/doctor/absent.go", ": "}:                       onlyShown,
+	{"cmd/coordd/ctl/describe.go", "a.Endpoint"}:             repeats,
+	{"cmd/coordd/main.go", "line"}:                           repeats,
+	{"doctor/archive.go", "mistake"}:                         repeats,
+	{"doctor/members.go", `urls + ": `}:                      repeats,
+	{"mvcc/backend/survey.go", `errDamaged.Error() + ": `}:   onlyShown,
+	{"cmd/coordd/ctl/mirror.go", ": "}:                       onlyShown,
+	{"cmd/coordd/ctl/mirror.go", "destinationFlags"}:         onlyShown,
+	{"cmd/coordd/offline/unpack.go", "e.from"}:               onlyShown,
+	{"pkg/keytext/printable.go", "Printable(cause.Error())"}: onlyShown,
+	{"recovery/rebuild/survey.go", "d.Root"}:                 onlyShown,
+	{"doctor/absent.go", ": "}:                               onlyShown,
 }
 
 const (
@@ -38,7 +38,7 @@ const (
 )
 
 // maySearch are the directories to which errtextRule does not apply. Package advice takes its own rows out of a text.
-var maySearch = []string{"api/errs", "internal/base/advice", "internal/base/errtext", "internal/test"}
+var maySearch = []string{"api/errs", "pkg/advice", "protocol/errtext", "internal/test"}
 
 var (
 	// searchFunction matches the functions whose first argument is a text, and whose second is the part to find.
@@ -69,8 +69,8 @@ func errtextRule(t *Tree, report func(Finding)) {
 				if !onlyLayout(part) && searchedAnyway[textSearch{f.path, part}] == "" {
 					report(Finding{f.path, t.line(n.Pos()), "errtext", "the text of an error is searched for " + part,
 						"rewording a message must not change behaviour",
-						"decide by a type, or by a kind of internal/base/advice, which internal/base/errcode can send; " +
-							"put the text of a library into internal/base/errtext"})
+						"decide by a type, or by a kind of pkg/advice, which protocol/errcode can send; " +
+							"put the text of a library into protocol/errtext"})
 				}
 			}
 		}

@@ -12,7 +12,7 @@ import (
 
 const (
 	backendDir = "mvcc/backend"
-	pagesDir   = backendDir + "/internal/pages"
+	pagesDir   = "mvcc/pages"
 	bboltPath  = "go.etcd.io/bbolt"
 )
 

@@ -110,7 +110,7 @@ var globalUses = map[string]globalUse{
 	"net/http/pprof": {
 		but: []string{},
 		why: "its import publishes profiles on the global mux",
-		do:  "use internal/base/profiles",
+		do:  "use server/gateway",
 	},
 	"go.uber.org/zap": {
 		names: []string{"L", "S", "ReplaceGlobals", "RedirectStdLog"},

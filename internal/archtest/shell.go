@@ -28,7 +28,7 @@ var (
 // string into a suggested command of coordd, and nowhere uses that package. It follows no variable.
 func shellRule(t *Tree, report func(Finding)) {
 	for _, f := range t.files {
-		if !t.product(f) || within(f.dir, "internal/base/keytext") || within(f.dir, "internal/archtest") {
+		if !t.product(f) || within(f.dir, "pkg/keytext") || within(f.dir, "internal/archtest") {
 			continue
 		}
 		ast.Inspect(f.syntax, func(n ast.Node) bool {

@@ -23,10 +23,10 @@ var exportedAnyway = map[string]string{
 	"api/errs All":            "tests compare every error with the reference",
 	"api/errs Error.WireCode": "tests compare every error with the reference",
 
-	"internal/disk/statefile Decode": "tests of the packages that own a file fuzz it",
+	"pkg/vfs Decode": "tests of the packages that own a file fuzz it",
 
-	"server/internal/cluster/admission Controller.Advertise": "a test of a cluster changes the guess at a chosen moment",
-	"server/internal/data/scrub Scrubber.Scrub":              "tests of clusters scrub at a chosen moment",
+	"server/admission Controller.Advertise": "a test of a cluster changes the guess at a chosen moment",
+	"server/integrity Scrubber.Scrub":       "tests of clusters scrub at a chosen moment",
 }
 
 // fromOutside are methods that packages outside this repository call through interfaces.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testrace"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // A tool that reads or converts a small file needs few addresses.
@@ -33,7 +33,7 @@ func TestMapOfTools(t *testing.T) {
 // limit. The test runs in a process of its own, because the limit would affect other tests.
 func TestAddressLimit(t *testing.T) {
 	const marker = "BACKEND_TEST_ADDRESS_LIMIT"
-	if testrace.Enabled {
+	if testenv.Race {
 		t.Skip("the race detector does not work with a limit for the address space")
 	}
 	if os.Getenv(marker) == "" {

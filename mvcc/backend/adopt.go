@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/internal/disk/osfile"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // AcceptContents makes the checksum in a closed file match its contents, whatever has changed them. If a
@@ -45,7 +45,7 @@ func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 
 // openChecked sweeps an existing file, and opens it with bbolt.
 func openChecked(path string, o Options) (db *dataFile, found opening, err error) {
-	f, err := osfile.OpenFile(path, os.O_RDWR, 0)
+	f, err := vfs.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, found, fmt.Errorf("cannot open data file: %w", err)
 	}

@@ -16,8 +16,8 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/coordd/coordd/internal/disk/osfile"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 var errClosed = errors.New("closed")
@@ -96,7 +96,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	} else if o.Adopt {
 		flags = os.O_RDWR
 	}
-	f, err := osfile.OpenFile(path, flags, 0o600)
+	f, err := vfs.OpenFile(path, flags, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open data file: %w", err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // testedBolt is the minor version of bbolt with which the assumptions of package pages were compared. The go.mod of a

@@ -1,6 +1,6 @@
 package backend
 
-import "github.com/coordd/coordd/mvcc/backend/internal/pages"
+import "github.com/coordd/coordd/mvcc/pages"
 
 // Bucket identifies a table of the file. [Backend.Put] and [Backend.Delete] accept all but BucketKey, which
 // holds the rows.

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/diskfull"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/syserr"
 )
 
 // rowFill is the fill rate of pages with rows. It is high because rows are appended in order.
@@ -321,8 +321,8 @@ func (b *Backend) watchRemap() (leave func() (retired bool)) {
 func (b *Backend) poison(cause error) {
 	hint := "the data is safe in the log: see what is wrong with the disk, then start the member again"
 	switch {
-	case diskfull.Is(cause):
-		cause, hint = diskfull.Advised(cause), "make room on the disk, then start the member again"
+	case syserr.IsFullDisk(cause):
+		cause, hint = syserr.AdviseFullDisk(cause), "make room on the disk, then start the member again"
 	case isDamage(cause):
 		_ = b.Halt(fmt.Errorf("commit failed: %w", cause))
 		return

@@ -10,8 +10,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/internal/disk/osfile"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // maxLogged limits the memory of a changeLog, in bytes.
@@ -116,7 +116,7 @@ func (d *defragmenter) newCopy() (c *fileCopy, err error) {
 		return nil, err
 	}
 	c.buckets = append(c.buckets, []byte(BucketKey.String())) // new rows are found at the end
-	f, err := osfile.OpenFile(d.b.path+copySuffix, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := vfs.OpenFile(d.b.path+copySuffix, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // An image needs checked leaves, and a full disk has no space for the freelist of an unchecked file.

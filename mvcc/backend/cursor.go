@@ -3,7 +3,7 @@ package backend
 import (
 	"sync"
 
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // maxKeptCopy is the size of the largest buffer that a cursor keeps for its next user.

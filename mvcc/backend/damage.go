@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 var (
@@ -80,7 +80,7 @@ func (d *damageRecord) note(cause error) error {
 	}
 	if d.first.CompareAndSwap(nil, damage) {
 		d.b.o.Logger.Error("the data file of this member is damaged; check its disk", zap.String("path", d.b.path), zap.Error(damage.Err))
-		wakeup.Send(d.noted)
+		clock.Wake(d.noted)
 	}
 	return damage
 }

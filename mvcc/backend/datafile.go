@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // dataFile is an open bbolt file that counts its read transactions.

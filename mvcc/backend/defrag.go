@@ -12,11 +12,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/nosync"
-	"github.com/coordd/coordd/internal/disk/osfile"
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/internal/disk/scratch"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -97,7 +94,7 @@ func (d *defragmenter) run(ctx context.Context, hooks Sweep) error {
 	if err := d.b.CheckLeaves(ctx); err != nil {
 		return err
 	}
-	defer scratch.Track(d.b.path + copySuffix)()
+	defer vfs.TrackScratch(d.b.path + copySuffix)()
 	c, err := d.newCopy()
 	if err != nil {
 		return err
@@ -252,13 +249,13 @@ func (d *defragmenter) replaceFile(c *fileCopy) error {
 		if last, err = d.finishCopy(c); err != nil {
 			return err
 		}
-		if err := osfile.Replace(d.b.path+copySuffix, d.b.path); err != nil {
+		if err := vfs.ReplaceOpenFile(d.b.path+copySuffix, d.b.path); err != nil {
 			return err
 		}
 		renamed = true
-		return nosync.If(d.b.o.NoSync, vfs.OS()).SyncDir(filepath.Dir(d.b.path))
+		return vfs.NoSyncIf(d.b.o.NoSync, vfs.OS()).SyncDir(filepath.Dir(d.b.path))
 	})
-	if errors.Is(err, osfile.ErrIncomplete) {
+	if errors.Is(err, vfs.ErrIncompleteReplace) {
 		d.b.poison(err)
 	}
 	if !renamed {
@@ -281,7 +278,7 @@ func (d *defragmenter) replaceFile(c *fileCopy) error {
 		if err := old.close(); err != nil {
 			d.b.o.Logger.Warn("failed to close the data file that a defragmentation has replaced", zap.Error(err))
 		}
-		osfile.DeleteDiscarded(d.b.path)
+		vfs.DeleteDiscarded(d.b.path)
 		if err != nil || d.b.o.NoSync { // after an error, a power failure may bring the old file back
 			space.Drop()
 		} else {

@@ -21,7 +21,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -427,7 +427,7 @@ func TestDefragmentKeepsLock(t *testing.T) {
 // Commits between the steps of a defragmentation move and remove leaves that it has copied or requested. An error
 // of the hook ends it.
 func TestDefragmentInSteps(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	var both [2]*churn // the second one is never defragmented
 	for i := range both {
 		both[i] = &churn{b: open(t, newPath(t), Options{NoSync: true}), rng: rand.New(rand.NewPCG(5, 5))}

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 var (
@@ -22,7 +22,7 @@ var (
 // The removal of every other row rewrites all pages. With little space, the file grows by less than that space, and
 // the compaction ends only with the last commit.
 func TestRemovalOnFullDisk(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const free = 1 << 20
 	for _, size := range []int{200, 50_000} {
 		var b *Backend

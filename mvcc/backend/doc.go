@@ -51,7 +51,7 @@
 //
 // # Sweeps
 //
-// Package internal/pages contains all that depends on the layout of bbolt's pages, and lists its assumptions.
+// Package mvcc/pages contains all that depends on the layout of bbolt's pages, and lists its assumptions.
 //
 // Everything that reads all rows does so in a sweep: Open, a verification, a snapshot that is verified while it is
 // written, the hashes and a trim. A sweep checks the leaves in the order of the file, so it visits rows in no order.
@@ -195,9 +195,9 @@
 //	auth             authEnabled, authRevision                        1 byte, 8 bytes
 //	authUsers        name                                             marshalled authpb.User
 //	authRoles        name                                             marshalled authpb.Role
-//	coorddOutcomes   see package internal/tables/outcome; empty below format level 3
-//	coorddTimes      see package internal/tables/timeline; empty below format level 4
-//	coorddQuotas     see package internal/tables/quota; empty below format level 4
+//	coorddOutcomes   see package apply/outcome; empty below format level 3
+//	coorddTimes      see package mvcc/timeline; empty below format level 4
+//	coorddQuotas     see package apply/quota; empty below format level 4
 //
 // # Errors
 //

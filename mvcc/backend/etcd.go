@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/internal/base/advice"
+	"github.com/coordd/coordd/pkg/advice"
 )
 
 // CheckStorageVersion returns an error unless this release knows the layout with this version. Files of

@@ -3,7 +3,7 @@ package backend
 import (
 	"slices"
 
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 const (

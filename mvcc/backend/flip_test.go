@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // faultyFile is a data file whose bits a test flips.
@@ -138,7 +138,7 @@ func (f *faultyFile) stream(t *testing.T, at int, moments ...int) (count int, er
 
 // Whenever and wherever a bit flips, and also if it flips back, an image that is written whole is the intact one.
 func TestFlipsWhileImageIsWritten(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for name, c := range map[string]struct {
 		size, large int
 		stride      int    // between two moments that are tried
@@ -150,7 +150,7 @@ func TestFlipsWhileImageIsWritten(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.large > pages.PieceSize {
-				testlong.Skip(t)
+				testenv.SkipLong(t)
 			}
 			f := newFaultyFile(t, c.size, c.large)
 			count := must.Get(f.stream(t, 0))(t)

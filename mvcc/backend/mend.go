@@ -7,8 +7,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/internal/disk/osfile"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // mendStep is the number of bytes that mendBranches copies in one transaction.
@@ -30,7 +30,7 @@ func mendBranches(path string, o Options) error {
 	}
 	mended := path + copySuffix
 	if err = errors.Join(copyContents(mended, from, o), from.Close()); err == nil {
-		err = osfile.Replace(mended, path)
+		err = vfs.ReplaceOpenFile(mended, path)
 	}
 	if err != nil {
 		_ = os.Remove(mended) // the first error is the one to report
@@ -41,7 +41,7 @@ func mendBranches(path string, o Options) error {
 
 // copyContents writes all buckets of from to a new file at path.
 func copyContents(path string, from *dataFile, o Options) error {
-	f, err := osfile.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := vfs.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

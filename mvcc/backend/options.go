@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

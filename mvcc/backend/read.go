@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/internal/disk/osfile"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // PositionOf returns the position of a file that is not open. The error is os.ErrNotExist if the file does not
@@ -46,7 +46,7 @@ func read(path string, f func(tx *bbolt.Tx) error) (err error) {
 	if info.Size() == 0 {
 		return nil // made, and never written to
 	}
-	file, err := osfile.Open(path)
+	file, err := vfs.Open(path)
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // estimate returns the sum of the estimates for removing some rows.
@@ -28,7 +28,7 @@ func estimate(t *testing.T, b *Backend, rows []RowID) (sum pages.Removal) {
 
 // The estimate is near what bbolt writes, for rows of any size and for any share of them.
 func TestRemovalEstimate(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	rng := newRand(t)
 	for _, size := range []int{300, 3000, 10_000} {
 		for _, percent := range []int{3, 30, 90} {

@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The file that a defragmentation has replaced returns its space in pieces, after its last reader. It stays whole
 // if the rename may not be durable.
 func TestReplacedFileIsFreedInPieces(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	probe, err := os.Create(newPath(t))
 	must.OK(t, err)
 	defer probe.Close()

@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 	"math"
 
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // SweepRows calls visit with the key and the bytes of each row of the view, in no order. Both are

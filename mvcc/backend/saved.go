@@ -14,10 +14,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/osfile"
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -106,7 +105,7 @@ func openIndex(path string, mark uint64) (f *os.File, size int64, err error) {
 	if size = info.Size() - 8; size < 0 || !info.Mode().IsRegular() {
 		return nil, 0, errors.New("it is incomplete")
 	}
-	if f, err = osfile.Open(path); err != nil {
+	if f, err = vfs.Open(path); err != nil {
 		return nil, 0, err
 	}
 	var sum [8]byte
@@ -325,7 +324,7 @@ func (b *Backend) MarkIndex(mark uint64) { b.active.mark = mark }
 func (b *Backend) InstallIndex() error { return b.index.install() }
 
 func (x *savedIndex) install() error {
-	if err := osfile.Rename(x.b.path+newIndexSuffix, x.b.path+indexSuffix); err != nil {
+	if err := vfs.Rename(x.b.path+newIndexSuffix, x.b.path+indexSuffix); err != nil {
 		x.current.Store(false) // the mark names the new one
 		return fmt.Errorf("cannot save the index of data file %s: %w", x.b.path, err)
 	}

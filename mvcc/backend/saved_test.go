@@ -17,9 +17,9 @@ import (
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
 
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // quick returns options with which Open uses a saved index. A row that begins with '!' cannot be read.

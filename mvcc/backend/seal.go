@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // metaSeal is the key in [BucketMeta] of the seal, which each commit renews. Numbers have 8 bytes, big endian.

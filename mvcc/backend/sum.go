@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // ErrChanged is wrapped by the error of [Snapshot.Verify] for a file with other contents than were written to it.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/advice"
 )
 
 // denseRatio is the size of a dense file divided by the most free space in it. A start may take that space for used.

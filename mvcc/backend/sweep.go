@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // Sweep contains the hooks of a sweep, see the package comment. Each may be nil. They are called on

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
 // evict removes the file of b from the page cache. b may be closed.
@@ -136,7 +136,7 @@ func TestFetchedRowsTakeFewFaults(t *testing.T) {
 
 // Saving the index does not read the leaves again that a start or a defragmentation has just handled.
 func TestSaveReadsFewLeaves(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	if os.Getpagesize() != block {
 		t.Skip("the sizes are made for pages of 4 KiB")
 	}

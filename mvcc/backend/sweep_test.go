@@ -16,12 +16,11 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/mvcc/pages"
 )
 
-func newRand(t testing.TB) *rand.Rand { return rand.New(rand.NewPCG(testseed.Or(t, 0), 0)) }
+func newRand(t testing.TB) *rand.Rand { return rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0)) }
 
 // scattered returns a backend with about size bytes of rows, whose leaves lie in no order, and the ids
 // of these rows. value returns the size of the next row.
@@ -139,7 +138,7 @@ func refuse(damage error) error { return damage }
 
 // An image that is written whole has the contents that were committed, unless the judge accepts the damage.
 func TestVerifyOnWrite(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	rng := newRand(t)
 	b, _ := scattered(t, rng, 2<<20, mixed(rng))
 	var good bytes.Buffer

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // tight returns options for a disk with the given free space. It skips the test if the file system has no holes.
@@ -63,7 +63,7 @@ func TestTrim(t *testing.T) {
 
 // After any history, trims keep all rows and the freelist, also while leaves are unchecked.
 func TestTrimKeepsPagesInUse(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	var free atomic.Int64
 	o := tight(t, &free)
 	rapid.Check(t, func(r *rapid.T) {

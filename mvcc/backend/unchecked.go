@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/coordd/coordd/internal/disk/pace"
-	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+	"github.com/coordd/coordd/mvcc/pages"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

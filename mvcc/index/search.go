@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-
-	"github.com/coordd/coordd/internal/base/shortcut"
 )
 
 // maxFound bounds the entries that a search collects. For more, a scan in the order of keys is better.
@@ -16,7 +14,7 @@ const maxFound = 4096
 //
 // The cost is O(log n) for each result, plus that of the leaves that have changed since main or since the last search.
 // If the bounds of needs.Created exclude keys all over the interval, Search may look at each entry.
-func (s Snapshot) Search(from, to []byte, main int64, needs *shortcut.Needs) (found []*Entry, ok bool) {
+func (s Snapshot) Search(from, to []byte, main int64, needs *Needs) (found []*Entry, ok bool) {
 	switch count := max(needs.Last, needs.Created.Count); {
 	case count <= 0 || count > maxFound:
 		return nil, false
@@ -25,7 +23,7 @@ func (s Snapshot) Search(from, to []byte, main int64, needs *shortcut.Needs) (fo
 	case needs.Last > 0:
 		return appendLast(nil, s.root, from, to, main, int(count)), true
 	}
-	c := creationSearch{Created: needs.Created, snapshot: s, main: main}
+	c := creationSearch{CreatedRange: needs.Created, snapshot: s, main: main}
 	c.visit(s.root, from, to)
 	return append(c.best, c.changed...), len(c.changed) <= maxFound
 }
@@ -93,10 +91,10 @@ func appendLast(found []*Entry, n *node, from, to []byte, main int64, count int)
 	return found
 }
 
-// creationSearch finds the entries that a shortcut.Created selects. It visits the most promising child first, and skips
+// creationSearch finds the entries that a CreatedRange selects. It visits the most promising child first, and skips
 // the children that cannot improve the result.
 type creationSearch struct {
-	shortcut.Created
+	CreatedRange
 	snapshot Snapshot
 	main     int64
 

@@ -6,8 +6,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testrace"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -33,8 +32,8 @@ func liveHeap() (objects, bytes int) {
 
 // After any amount of churn, the index has few objects, and keeps no old slabs.
 func TestSlabsUnderChurn(t *testing.T) {
-	testlong.Skip(t)
-	testrace.SkipSequential(t)
+	testenv.SkipLong(t)
+	testenv.SkipSequential(t)
 	const keys = 20_000
 	objects, bytes := liveHeap()
 	tree, rng, main := new(Tree), rand.New(rand.NewPCG(1, 2)), int64(0)

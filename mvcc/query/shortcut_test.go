@@ -10,8 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 )
@@ -35,8 +34,8 @@ func (c *counting) Range(key, end []byte, o mvcc.RangeOptions, visit func([]byte
 
 // Shortcuts change no answer: at past revisions, after compactions, and within a transaction that has written.
 func TestShortcutsAgainstScans(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 1)
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 1)
 	random, s := rand.New(rand.NewPCG(seed, 0)), openStore(t)
 	const keys = 6000 // for a tree of three levels
 	key := func() []byte { return fmt.Appendf(nil, "%04d", random.IntN(keys)) }

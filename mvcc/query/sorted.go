@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/shortcut"
+	"github.com/coordd/coordd/mvcc/index"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
@@ -84,20 +84,20 @@ const slack = 64
 
 // needs returns the keys that the selection needs to answer r, or nil for all. One key more than the limit shows
 // whether the limit has left rows out.
-func (s *selection) needs(r *rpcpb.RangeRequest) *shortcut.Needs {
+func (s *selection) needs(r *rpcpb.RangeRequest) *index.Needs {
 	switch {
 	case s.limit == 0:
 	case s.target == rpcpb.RangeRequest_KEY && !hasFilter(r):
-		return &shortcut.Needs{Last: s.limit + 1}
+		return &index.Needs{Last: s.limit + 1}
 	case s.target == rpcpb.RangeRequest_CREATE && r.GetMinModRevision() == 0 && r.GetMaxModRevision() == 0:
-		return &shortcut.Needs{Created: shortcut.Created{
+		return &index.Needs{Created: index.CreatedRange{
 			Count:  s.limit + 1,
 			Newest: s.descend,
 			Min:    r.GetMinCreateRevision(),
 			Max:    cmp.Or(r.GetMaxCreateRevision(), math.MaxInt64),
 		}}
 	case s.target == rpcpb.RangeRequest_VALUE:
-		return &shortcut.Needs{Except: s.excludesValue}
+		return &index.Needs{Except: s.excludesValue}
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 const mib = 1 << 20
@@ -307,7 +307,7 @@ func TestWaitEndsWithContext(t *testing.T) {
 
 // A waiting call gets the bytes of a response that was dropped without closing its share.
 func TestDroppedResponse(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	b := New(Config{Call: mib, All: mib})
 	s := b.Open()
 	if err := take(t.Context(), s, mib); err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // ClientTLS is the TLS of a client. Create it with [TLSOptions.Client]. Any goroutine may call its
@@ -27,7 +27,7 @@ func (t TLSOptions) Client() (*ClientTLS, error) {
 	if err := t.Validate(); err != nil {
 		return nil, err
 	}
-	t.Files = cmp.Or(t.Files, new(usertext.Files))
+	t.Files = cmp.Or(t.Files, new(userfile.TextFiles))
 	c := &ClientTLS{options: t}
 	cert, key := t.CertFile, t.KeyFile
 	if t.ClientCertFile != "" {

@@ -11,8 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/userfile"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // FileError is the error of a TLS file that cannot be read or parsed.
@@ -33,7 +32,7 @@ func (e *FileError) Unwrap() error { return e.Err }
 // from any goroutine.
 type cached[T any] struct {
 	files  []string
-	source *usertext.Files
+	source *userfile.TextFiles
 	parse  func(contents [][]byte) (T, error)
 	report func(files []string, err error) // TLSOptions.OnReload; may be nil
 
@@ -100,7 +99,7 @@ func (c *cached[T]) refreshLocked() (changed bool, err error) {
 	}
 	texts := make([][]byte, len(contents))
 	for i, b := range contents {
-		texts[i] = usertext.PEM(b)
+		texts[i] = userfile.PEM(b)
 		if bytes.Count(texts[i], []byte("-----BEGIN ")) != bytes.Count(texts[i], []byte("-----END ")) {
 			return false, &FileError{[]string{c.files[i]}, errors.New("is incomplete")}
 		}
@@ -134,7 +133,7 @@ func (t TLSOptions) authorities() *cached[*x509.CertPool] {
 		source: t.Files,
 		report: t.OnReload,
 		parse: func(contents [][]byte) (*x509.CertPool, error) {
-			certs, err := usertext.Certificates(contents[0])
+			certs, err := userfile.Certificates(contents[0])
 			pool := x509.NewCertPool()
 			for _, cert := range certs {
 				pool.AddCert(cert)

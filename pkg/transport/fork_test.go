@@ -34,7 +34,7 @@ func TestFork(t *testing.T) {
 		}()
 	}
 	for range 3 {
-		dial(t, ln.Addr())
+		transportDial(t, ln.Addr())
 	}
 	decisions <- true
 	if got := <-accepted; got != "first" {

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // funnel accepts connections from one listener, prepares each on its own goroutine, and passes it
@@ -119,7 +119,7 @@ func (f *funnel) launch() {
 
 // accept runs on the accepting goroutine. It retries when descriptors or memory are short.
 func (f *funnel) accept() {
-	pauses := backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}
+	pauses := clock.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	failures := 0
 	for {
 		conn, err := f.ln.Accept()

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // handshakeRecord is the first byte of a TLS client (RFC 8446, section 5.1).
@@ -91,9 +91,9 @@ func checkClient(ctx context.Context, tc *tls.Conn) error {
 	if len(certs) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, nettimeout.Longest)
+	ctx, cancel := context.WithTimeout(ctx, dial.Longest)
 	defer cancel()
-	return checkSAN(ctx, nettimeout.System, certs[0], tc.RemoteAddr())
+	return checkSAN(ctx, dial.System, certs[0], tc.RemoteAddr())
 }
 
 // withDeadline calls f with a deadline on the connection, and then removes the deadline.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/syserr"
+	"github.com/coordd/coordd/pkg/syserr"
 )
 
 // Address parses a listen URL. It returns the network and address to listen on, and whether the URL

@@ -141,7 +141,7 @@ func TestLimit(t *testing.T) {
 		})
 	}
 	for i := range 4 {
-		dial(t, listeners[i%2].Addr())
+		transportDial(t, listeners[i%2].Addr())
 	}
 	for range 3 {
 		c := <-accepted
@@ -155,7 +155,7 @@ func TestLimit(t *testing.T) {
 		}
 	}
 	last := <-accepted
-	dial(t, listeners[0].Addr())
+	transportDial(t, listeners[0].Addr())
 	for _, ln := range listeners {
 		_ = ln.Close()
 	}
@@ -184,7 +184,7 @@ func TestAcceptOutlivesShortage(t *testing.T) {
 	grpc, http := Split(&failing{base, []error{short, short}})
 	defer grpc.Close()
 	defer http.Close()
-	c := dial(t, base.Addr())
+	c := transportDial(t, base.Addr())
 	if _, err := io.WriteString(c, "GET"); err != nil {
 		t.Fatal(err)
 	}

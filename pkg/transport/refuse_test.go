@@ -28,7 +28,7 @@ func TestMixedUpTLS(t *testing.T) {
 	if got := (<-rejected).Err.Error(); !strings.Contains(got, `does not use TLS, but this address requires it: its first bytes are "GET /"`) {
 		t.Error(got)
 	}
-	grpc := dial(t, secure)
+	grpc := transportDial(t, secure)
 	if _, err := io.WriteString(grpc, preface); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestMixedUpTLS(t *testing.T) {
 	g, h := Split(ln, WithReject(func(r Rejection) { refused <- r }))
 	accepting := make(chan error, 1)
 	go func() { _, err := h.Accept(); accepting <- err }()
-	_, err = clientTLS(t, TLSOptions{TrustedCAFile: ca.File}).Handshake(t.Context(), dial(t, ln.Addr()), "127.0.0.1")
+	_, err = clientTLS(t, TLSOptions{TrustedCAFile: ca.File}).Handshake(t.Context(), transportDial(t, ln.Addr()), "127.0.0.1")
 	if e, ok := errors.AsType[tls.RecordHeaderError](err); !ok || string(e.RecordHeader[:]) != "HTTP/" {
 		t.Errorf("a TLS client got %v", err)
 	}
@@ -72,7 +72,7 @@ func (c alerting) Write(b []byte) (int, error) {
 func TestClientRefusesServer(t *testing.T) {
 	addr, rejected := server(t, serverTLS(t, issued(testcert.New(t), t.TempDir(), "server", "127.0.0.1")))
 	stranger := clientTLS(t, TLSOptions{TrustedCAFile: testcert.New(t).File})
-	for _, conn := range []net.Conn{dial(t, addr), alerting{dial(t, addr)}} {
+	for _, conn := range []net.Conn{transportDial(t, addr), alerting{transportDial(t, addr)}} {
 		if _, err := stranger.Handshake(t.Context(), conn, "127.0.0.1"); err == nil {
 			t.Fatal("the client trusts a server of another authority")
 		}
@@ -94,7 +94,7 @@ func TestSlowClientsMakeRoom(t *testing.T) {
 		ln := listen(t, scheme, opts...)
 		grpc, accept := Split(ln, opts...)
 		connect := func() (client, server net.Conn) {
-			c := dial(t, ln.Addr())
+			c := transportDial(t, ln.Addr())
 			done := make(chan error, 1)
 			go func() {
 				if scheme == "https" {
@@ -123,7 +123,7 @@ func TestSlowClientsMakeRoom(t *testing.T) {
 		first, served := connect()
 		var silent []net.Conn
 		for range 10 {
-			silent = append(silent, dial(t, ln.Addr()))
+			silent = append(silent, transportDial(t, ln.Addr()))
 		}
 		_, second := connect()
 		for _, c := range silent[:9] { // the last one still has a slot
@@ -163,7 +163,7 @@ func TestFloodDisplacesItself(t *testing.T) {
 			accepted <- c
 		}
 	}()
-	patient := dial(t, ln.Addr())
+	patient := transportDial(t, ln.Addr())
 	flooder := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for range 50 {
 		c, err := flooder.DialContext(t.Context(), "tcp", ln.Addr().String())

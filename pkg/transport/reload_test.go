@@ -18,7 +18,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // reloads records the calls of OnReload.
@@ -173,7 +173,7 @@ func TestResumptionChecksAuthorities(t *testing.T) {
 
 // Both ends close an open connection when the certificate of the other end is revoked. Others stay.
 func TestRevocationClosesOpenConnections(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ca, other := testcert.New(t), testcert.New(t)
 	serverPair, bad, good := ca.Issue(t.TempDir(), "server", "127.0.0.1"), ca.Issue(t.TempDir(), "bad"), ca.Issue(t.TempDir(), "good")
 	crl, clientCRL := filepath.Join(t.TempDir(), "crl.pem"), filepath.Join(t.TempDir(), "crl.pem")
@@ -184,7 +184,7 @@ func TestRevocationClosesOpenConnections(t *testing.T) {
 	ln := listen(t, "https", WithTLS(s), WithReject(func(r Rejection) { rejected <- r }))
 	defer ln.Close()
 	open := func(p testcert.Pair) (client, server net.Conn) {
-		plain := dial(t, ln.Addr())
+		plain := transportDial(t, ln.Addr())
 		accepted := make(chan net.Conn, 1)
 		go func() {
 			c, err := ln.Accept()

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // maxLookups is the number of names of one certificate that are looked up at a time.
@@ -20,7 +20,7 @@ const maxLookups = 16
 // checkSAN returns nil if the certificate names no hosts, or if one of them is the other end's
 // host: its IP address, a DNS name that resolves to the address, or a wildcard that matches a name
 // of the address.
-func checkSAN(ctx context.Context, r *nettimeout.Names, cert *x509.Certificate, remote net.Addr) error {
+func checkSAN(ctx context.Context, r *dial.Names, cert *x509.Certificate, remote net.Addr) error {
 	tcp, ok := remote.(*net.TCPAddr)
 	if !ok || len(cert.IPAddresses) == 0 && len(cert.DNSNames) == 0 {
 		return nil
@@ -60,7 +60,7 @@ func checkSAN(ctx context.Context, r *nettimeout.Names, cert *x509.Certificate, 
 }
 
 // matches reports whether a name of the certificate, which may be a wildcard, stands for an address.
-func matches(ctx context.Context, r *nettimeout.Names, cert *x509.Certificate, name string, ip net.IP) (bool, error) {
+func matches(ctx context.Context, r *dial.Names, cert *x509.Certificate, name string, ip net.IP) (bool, error) {
 	if strings.HasPrefix(name, "*.") {
 		hosts, err := r.LookupAddr(ctx, ip)
 		return slices.ContainsFunc(hosts, func(host string) bool {

@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // slowNames answers after 5 s. Only the name "right" has the address 192.0.2.1.
-type slowNames struct{ nettimeout.Resolver }
+type slowNames struct{ dial.Resolver }
 
 func (slowNames) LookupIPAddr(_ context.Context, host string) ([]net.IPAddr, error) {
 	time.Sleep(5 * time.Second)
@@ -26,7 +26,7 @@ func (slowNames) LookupIPAddr(_ context.Context, host string) ([]net.IPAddr, err
 func TestSANLooksUpNamesConcurrently(t *testing.T) {
 	for others, want := range map[int]time.Duration{maxLookups - 1: 5 * time.Second, maxLookups: 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			cert, names := new(x509.Certificate), &nettimeout.Names{Resolver: slowNames{}}
+			cert, names := new(x509.Certificate), &dial.Names{Resolver: slowNames{}}
 			for i := range others {
 				cert.DNSNames = append(cert.DNSNames, fmt.Sprint("other", i))
 			}

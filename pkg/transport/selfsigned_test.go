@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 func read(t *testing.T, file string) string {
@@ -131,7 +131,7 @@ func TestSelfSignedRefuses(t *testing.T) {
 }
 
 func TestClientSAN(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ca := testcert.New(t)
 	o := issued(ca, t.TempDir(), "server", "127.0.0.1")
 	o.TrustedCAFile = ca.File
@@ -155,12 +155,12 @@ func TestClientSAN(t *testing.T) {
 // A Unix socket has no address to compare, and a name that cannot be resolved does not match.
 func TestSANWithoutAddress(t *testing.T) {
 	cert := &x509.Certificate{DNSNames: []string{"*.example.com"}, IPAddresses: []net.IP{net.IPv4(10, 0, 0, 1)}}
-	if err := checkSAN(t.Context(), new(nettimeout.Names), cert, &net.UnixAddr{Name: "x"}); err != nil {
+	if err := checkSAN(t.Context(), new(dial.Names), cert, &net.UnixAddr{Name: "x"}); err != nil {
 		t.Error(err)
 	}
 	// No look-up leaves this machine.
 	r := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
-	if err := checkSAN(t.Context(), &nettimeout.Names{Resolver: r}, cert, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}); err == nil {
+	if err := checkSAN(t.Context(), &dial.Names{Resolver: r}, cert, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}); err == nil {
 		t.Error("a foreign address passed")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // ServerTLS is the TLS of a server, for [WithTLS]. Create it with [TLSOptions.Server].
@@ -26,7 +26,7 @@ func (t TLSOptions) Server() (*ServerTLS, error) {
 	if err := t.Validate(); err != nil {
 		return nil, err
 	}
-	t.Files = cmp.Or(t.Files, new(usertext.Files))
+	t.Files = cmp.Or(t.Files, new(userfile.TextFiles))
 	if t.CertFile == "" && t.Issuer == nil {
 		return nil, errors.New("transport: a TLS server needs a certificate: give a cert file and a key file")
 	}

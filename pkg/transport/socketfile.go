@@ -5,7 +5,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // socketFile is a listener that removes its own file, also after the program has changed its working directory.
@@ -19,11 +19,11 @@ type socketFile struct {
 // file has that name at the time of Close.
 func anchorSocket(ln net.Listener, address string) net.Listener {
 	socket, ok := ln.(*net.UnixListener)
-	if !ok || !workdir.RelativeSocket(address) {
+	if !ok || !userfile.RelativeSocket(address) {
 		return ln
 	}
 	socket.SetUnlinkOnClose(false)
-	return &socketFile{Listener: ln, path: workdir.Current().Abs(address)}
+	return &socketFile{Listener: ln, path: userfile.CurrentWorkDir().Abs(address)}
 }
 
 // Close implements net.Listener.

@@ -146,7 +146,7 @@ func TestHangingClientsHoldUpNobody(t *testing.T) {
 		ln := listen(t, scheme, WithTLS(serverTLS(t, o)))
 		serve(t, ln)
 		for i := range 10 {
-			c := dial(t, ln.Addr())
+			c := transportDial(t, ln.Addr())
 			if i%2 == 0 {
 				if _, err := io.WriteString(c, preface[:5]); err != nil {
 					t.Fatal(err)
@@ -171,7 +171,7 @@ func TestHangingClientsAreCut(t *testing.T) {
 		g, h := Split(ln, opts...)
 		failed := make(chan error, 1)
 		go func() { _, err := h.Accept(); failed <- err }()
-		c := dial(t, ln.Addr())
+		c := transportDial(t, ln.Addr())
 		if _, err := c.Read(make([]byte, 1)); err == nil {
 			t.Error("read something")
 		}
@@ -205,8 +205,8 @@ func TestCloseEndsEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer mine.Close()
-	dial(t, ln.Addr()) // sends nothing
-	waiting := dial(t, ln.Addr())
+	transportDial(t, ln.Addr()) // sends nothing
+	waiting := transportDial(t, ln.Addr())
 	if _, err := io.WriteString(waiting, "GET"); err != nil { // ready, but nobody accepts
 		t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func TestCloseEndsEverything(t *testing.T) {
 func TestOwnerClosesTheListener(t *testing.T) {
 	ln := listen(t, "http")
 	g, h := Split(ln)
-	c := dial(t, ln.Addr())
+	c := transportDial(t, ln.Addr())
 	failed := make(chan error, 2)
 	for _, side := range []net.Listener{g, h} {
 		go func() { _, err := side.Accept(); failed <- err }()

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // TLSOptions are the certificates and rules for one end of TLS connections. All files are PEM, and
@@ -55,7 +55,7 @@ type TLSOptions struct {
 	// Issuer, if not nil, adds to the files or takes their place.
 	Issuer Issuer
 	// Files reads the files. Options that name the same pipe must share it. Nil is enough for one client or server.
-	Files *usertext.Files
+	Files *userfile.TextFiles
 }
 
 // Validate returns an error if the options contradict each other. It reads no files.

@@ -53,8 +53,8 @@ func listen(t testing.TB, scheme string, opts ...Option) net.Listener {
 	return ln
 }
 
-// dial connects without TLS.
-func dial(t testing.TB, addr net.Addr) net.Conn {
+// transportDial connects without TLS.
+func transportDial(t testing.TB, addr net.Addr) net.Conn {
 	t.Helper()
 	c, err := net.Dial(addr.Network(), addr.String())
 	if err != nil {

@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
-
-	"github.com/coordd/coordd/internal/disk/osfile"
 )
 
 const (
@@ -38,7 +36,7 @@ var (
 )
 
 func (osFS) Open(name string) (File, error) {
-	f, err := osfile.Open(name)
+	f, err := Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +44,11 @@ func (osFS) Open(name string) (File, error) {
 }
 
 func (osFS) Create(name string) (File, error) {
-	return wrapOS(osfile.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePerm))
+	return wrapOS(OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePerm))
 }
 
 func (osFS) OpenReadWrite(name string) (File, error) {
-	return wrapOS(osfile.OpenFile(name, os.O_RDWR, 0))
+	return wrapOS(OpenFile(name, os.O_RDWR, 0))
 }
 
 func wrapOS(f *os.File, err error) (File, error) {
@@ -89,7 +87,7 @@ func writeThenSync(f File, p []byte, off int64) (int, error) {
 	return n, f.Sync()
 }
 
-func (osFS) Rename(from, to string) error { return osfile.Rename(from, to) }
+func (osFS) Rename(from, to string) error { return Rename(from, to) }
 
 func (osFS) Remove(name string) error { return os.Remove(name) }
 
@@ -137,7 +135,7 @@ func (osFS) SyncDir(dir string) error {
 }
 
 func (osFS) Lock(name string) (io.Closer, error) {
-	f, err := osfile.OpenFile(name, os.O_RDWR|os.O_CREATE, filePerm)
+	f, err := OpenFile(name, os.O_RDWR|os.O_CREATE, filePerm)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +146,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 // caller reads what the lock protects. Unlike [FS.Lock], it changes nothing, so the file may be on a
 // read-only file system. If the file is missing, no process has the lock, and LockToRead acquires nothing.
 func LockToRead(name string) (io.Closer, error) {
-	f, err := osfile.Open(name)
+	f, err := Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return io.NopCloser(nil), nil
 	}
@@ -161,7 +159,7 @@ func LockToRead(name string) (io.Closer, error) {
 // Locked reports whether a file of the operating system is locked now, also if only for reading. It changes nothing.
 // It returns false for a file that it cannot open.
 func Locked(name string) bool {
-	f, err := osfile.OpenFile(name, os.O_RDWR, 0)
+	f, err := OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return false
 	}

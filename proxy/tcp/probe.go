@@ -13,8 +13,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/slowness"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 const (
@@ -143,7 +143,7 @@ func (f *Forwarder) judge(targets []*target, took []time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, t := range targets {
-		slow, was := slowness.Slow(took[i], best, slowness.ProbeMargin), t.sick()
+		slow, was := protocol.Slow(took[i], best, protocol.ProbeMargin), t.sick()
 		if t.slow <<= 1; slow {
 			t.slow |= 1
 		}

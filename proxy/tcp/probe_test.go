@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // lagging is a member whose linearizable reads take a time.
@@ -31,7 +31,7 @@ type lagging struct {
 
 func (m *lagging) MemberList(ctx context.Context, r *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
 	if r.Linearizable {
-		if err := backoff.Sleep(ctx, time.Duration(m.lag.Load())); err != nil {
+		if err := clock.Sleep(ctx, time.Duration(m.lag.Load())); err != nil {
 			return nil, err
 		}
 	}
@@ -152,7 +152,7 @@ func TestSlowDials(t *testing.T) {
 		defer f.Close(t.Context())
 		f.dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			conn, _ := net.Pipe()
-			return conn, backoff.Sleep(ctx, 5*dialTimeout)
+			return conn, clock.Sleep(ctx, 5*dialTimeout)
 		}
 		var connected atomic.Int64
 		for range maxSlowDials + 1 {
@@ -173,7 +173,7 @@ func TestSlowDials(t *testing.T) {
 func TestSlowFind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		find := func(ctx context.Context) ([]string, error) {
-			return []string{"b:1"}, backoff.Sleep(ctx, 5*time.Second)
+			return []string{"b:1"}, clock.Sleep(ctx, 5*time.Second)
 		}
 		f, _ := New(Config{Targets: []string{"a:1"}, CheckInterval: time.Second, Find: find})
 		defer f.Close(t.Context())

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 const (
@@ -91,7 +91,7 @@ func New(o Config) (*Forwarder, error) {
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	f := &Forwarder{
 		o:         o,
-		dialer:    nettimeout.Dial,
+		dialer:    dial.Dial,
 		open:      map[*link]struct{}{},
 		slowDials: make(chan struct{}, maxSlowDials),
 	}
@@ -260,9 +260,9 @@ func (f *Forwarder) turn() []*target {
 // dial connects to a target, and records whether that was possible. After dialTimeout the target is down, but it may
 // be the only one, and just slow. So the dial continues until served is closed. served is nil if no client waits.
 func (f *Forwarder) dial(t *target, served <-chan struct{}) (net.Conn, error) {
-	limit, endLimit := nettimeout.WithTimeoutFor(f.ctx, time.Now(), dialTimeout, t.address)
+	limit, endLimit := dial.WithTimeoutFor(f.ctx, time.Now(), dialTimeout, t.address)
 	defer endLimit()
-	ctx, cancel := context.WithTimeout(f.ctx, nettimeout.Longest)
+	ctx, cancel := context.WithTimeout(f.ctx, dial.Longest)
 	defer cancel()
 	var conn net.Conn
 	var err error
@@ -322,9 +322,9 @@ func (f *Forwarder) record(t *target, err error) {
 
 // check looks for new targets, and for those that are up again, until the forwarder is closed.
 func (f *Forwarder) check() {
-	for backoff.Sleep(f.ctx, f.o.CheckInterval) == nil {
+	for clock.Sleep(f.ctx, f.o.CheckInterval) == nil {
 		if f.o.Find != nil {
-			ctx, cancel := context.WithTimeout(f.ctx, max(f.o.CheckInterval, nettimeout.Longest))
+			ctx, cancel := context.WithTimeout(f.ctx, max(f.o.CheckInterval, dial.Longest))
 			found, err := f.o.Find(ctx)
 			cancel()
 			if err == nil && len(found) > 0 {

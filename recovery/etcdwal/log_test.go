@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // writer writes a log as etcd does.
@@ -196,7 +196,7 @@ func small(t testing.TB) (dir, last string) {
 // TestFlippedBits flips every bit of a log, one after another. Read finds all of them, except those that
 // have no effect.
 func TestFlippedBits(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dir, _ := small(t)
 	want, err := Read(dir, 0)
 	if err != nil {

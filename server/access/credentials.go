@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/secret"
 )
 
 // tokenOf returns the token in the metadata of a call, or "". In either key, it may follow the scheme Bearer.

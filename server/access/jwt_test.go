@@ -23,8 +23,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testrace"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // testKeys are a key of one algorithm and its files. There is no public key if the algorithm uses a secret.
@@ -103,8 +102,8 @@ func rootClaims(m *testMember) jwt.MapClaims {
 // Each algorithm works on all members, also on those that were restarted or have only the public key.
 // No member accepts a token of another algorithm, with any key that an attacker can know.
 func TestAlgorithms(t *testing.T) {
-	testlong.Skip(t)
-	testrace.SkipSequential(t)
+	testenv.SkipLong(t)
+	testenv.SkipSequential(t)
 	for _, method := range signMethods {
 		t.Run(method, func(t *testing.T) {
 			keys := newKeys(t, method)

@@ -15,8 +15,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/coordd/coordd/internal/base/userfile"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // keys are the keys of JSON Web Tokens.
@@ -33,7 +32,7 @@ func readKeys(o jwtOptions, old *keys) (*keys, error) {
 		if name == "" {
 			continue
 		}
-		if old != nil && usertext.IsPipe(name) {
+		if old != nil && userfile.IsPipe(name) {
 			k.files[i] = old.files[i]
 			continue
 		}
@@ -61,7 +60,7 @@ func (k *keys) parseSecret(o jwtOptions) error {
 	if len(bytes.TrimSpace(secret)) == 0 {
 		return fmt.Errorf("auth: missing key data: %s is empty", o.privateKey)
 	}
-	if public, err := parsePublic(usertext.PEM(secret)); err == nil && len(public) > 0 {
+	if public, err := parsePublic(userfile.PEM(secret)); err == nil && len(public) > 0 {
 		return fmt.Errorf("auth: invalid auth options: %s contains a public key or a certificate, which is not a secret", o.privateKey)
 	}
 	if fips140.Enforced() && len(secret) < 14 { // package hmac would panic
@@ -74,7 +73,7 @@ func (k *keys) parseSecret(o jwtOptions) error {
 
 // parsePair parses the public keys and the private key. Both must fit the algorithm.
 func (k *keys) parsePair(o jwtOptions) error {
-	public, err := parsePublic(usertext.PEM(k.files[0]))
+	public, err := parsePublic(userfile.PEM(k.files[0]))
 	if err != nil {
 		return fmt.Errorf("auth: parse key file %s: %w", o.publicKey, err)
 	}
@@ -82,7 +81,7 @@ func (k *keys) parsePair(o jwtOptions) error {
 		return fmt.Errorf("auth: missing key data: %s contains no public key in PEM form", o.publicKey)
 	}
 	if o.privateKey != "" {
-		signer, err := parsePrivate(usertext.PEM(k.files[1]))
+		signer, err := parsePrivate(userfile.PEM(k.files[1]))
 		if err != nil {
 			return fmt.Errorf("auth: parse key file %s: %w", o.privateKey, err)
 		}

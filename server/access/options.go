@@ -9,8 +9,8 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/base/workdir"
+	"github.com/coordd/coordd/pkg/spelling"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // signMethods are the supported algorithms of JSON Web Tokens.
@@ -66,7 +66,7 @@ func parseJWT(list string) (o jwtOptions, err error) {
 	if !slices.Contains(signMethods, values["sign-method"]) {
 		return o, fmt.Errorf("auth: invalid auth signature method: set sign-method to one of %s", strings.Join(signMethods, ", "))
 	}
-	dir := workdir.Current()
+	dir := userfile.CurrentWorkDir()
 	o = jwtOptions{
 		method:     jwt.GetSigningMethod(values["sign-method"]),
 		publicKey:  dir.Abs(values["pub-key"]),

@@ -60,11 +60,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/disk/fstab"
-	"github.com/coordd/coordd/internal/tables/timeline"
+	"github.com/coordd/coordd/datadir/fstab"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/mvcc/timeline"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -155,7 +155,7 @@ func Run(ctx context.Context, o Options) error {
 			o.Metrics.Failures.Inc()
 			o.Logger.Error("failed to save a backup; older backups remain", zap.String("directory", o.Dir), zap.Duration("retry-after", pause), zap.Error(err))
 		}
-		_ = backoff.Sleep(ctx, pause)
+		_ = clock.Sleep(ctx, pause)
 	}
 	if s.disk.hangs() {
 		o.Logger.Error("the disk with the backups hangs; the member stops without it, but the process may remain until the disk responds",

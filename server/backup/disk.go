@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/coordd/coordd/internal/disk/watchdog"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // These are the limits for the time in which an operation makes no progress.
@@ -26,7 +26,7 @@ func newDisk(dir string) *disk { return &disk{dir, make(chan struct{}, 1)} }
 // operation is a function that uses the disk, in a goroutine of its own.
 type operation struct {
 	ctx context.Context // ends when the member stops, or the operation is abandoned
-	dog *watchdog.Watchdog
+	dog *vfs.Watchdog
 }
 
 // use runs f and returns its result. If f makes no progress for hangLimit, use returns an error and leaves f
@@ -41,10 +41,10 @@ func use[T any](ctx context.Context, d *disk, f func(*operation) (T, error)) (no
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// A member that stops still waits for an operation that makes progress.
-	dog := watchdog.Start(context.WithoutCancel(ctx), d.hangError(), func(quiet time.Duration) bool {
+	dog := vfs.StartWatchdog(context.WithoutCancel(ctx), d.hangError(), func(quiet time.Duration) bool {
 		return quiet >= hangLimit || quiet >= stopLimit && ctx.Err() != nil
 	})
-	result, err := watchdog.Run(dog.Ctx, d.running, func() (T, error) { return f(&operation{ctx, dog}) })
+	result, err := vfs.RunWatched(dog.Ctx, d.running, func() (T, error) { return f(&operation{ctx, dog}) })
 	return result, dog.End(err)
 }
 

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/datadir/fstab"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )

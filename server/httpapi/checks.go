@@ -13,8 +13,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/web"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/gateway"
+	"github.com/coordd/coordd/server/health"
 )
 
 // check is a health check. Paths and metrics contain its name.
@@ -153,7 +153,7 @@ func (a *API) runChecks(w http.ResponseWriter, r *http.Request, kind string, che
 		_, _ = w.Write([]byte(lines.String())) // fails only if the client has disconnected
 		return
 	}
-	if verbose, err := web.Switch(r.URL.Query(), "verbose"); !verbose && err == nil { // etcd accepts any value
+	if verbose, err := gateway.Switch(r.URL.Query(), "verbose"); !verbose && err == nil { // etcd accepts any value
 		lines.Reset()
 	}
 	lines.WriteString("ok\n")

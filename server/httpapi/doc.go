@@ -23,7 +23,7 @@
 // # Access
 //
 // All handlers apply Config.Access, which refuses web pages of other origins, and host names that a page could have
-// chosen. Their server must have web.ListenerContext as its BaseContext.
+// chosen. Their server must have gateway.ListenerContext as its BaseContext.
 //
 // # Patroni
 //

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // healthStatus is the response of /health. As in etcd, Health is the text "true" or "false".

@@ -19,13 +19,11 @@ import (
 	"github.com/coordd/coordd/api"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/profiles"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
-	"github.com/coordd/coordd/server/httpapi/gateway"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/server/gateway"
+	"github.com/coordd/coordd/server/health"
 )
 
 // Node is the member whose health is reported. Any goroutine may call its methods.
@@ -59,8 +57,8 @@ type Config struct {
 	// Registerer registers the metrics of the API itself. If it is nil, they are not registered.
 	Registerer prometheus.Registerer
 
-	Access web.Access // which web pages may send requests
-	Pprof  bool       // whether to serve profiles
+	Access gateway.Access // which web pages may send requests
+	Pprof  bool           // whether to serve profiles
 	// Gateway serves the API over HTTP. Nil disables it.
 	Gateway *gateway.Gateway
 	// Handlers serve additional paths. A key that ends with a slash, such as "/console/", also stands for
@@ -88,7 +86,7 @@ func New(cfg Config) (*API, error) {
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, protocol.RequestTimeout(time.Second))
-	own := web.MemberPaths{Profiles: cfg.Pprof}
+	own := gateway.MemberPaths{Profiles: cfg.Pprof}
 	if cfg.Gateway != nil {
 		own.API = gateway.Serves
 	}
@@ -128,7 +126,7 @@ func (a *API) Handler() http.Handler {
 		mux.HandleFunc("/{$}", toConsole)
 	}
 	if a.cfg.Pprof {
-		profiles.Register(mux)
+		gateway.RegisterProfiles(mux)
 	}
 	return a.cfg.Access.Guard(withPatroni(a.withGateway(mux), a.cfg.Node.Alarmed), a.monitoring())
 }

@@ -18,11 +18,11 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/gateway"
+	"github.com/coordd/coordd/server/health"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -287,7 +287,7 @@ func TestRedirectKeepsKey(t *testing.T) {
 
 // A member applies the rules of access before and after its start, but not to health checks and metrics.
 func TestAccess(t *testing.T) {
-	access := web.Access{Hosts: []string{"good.example"}}
+	access := gateway.Access{Hosts: []string{"good.example"}}
 	running := server(t, &condition{}, func(c *Config) {
 		c.Access = access
 		c.Pprof = true

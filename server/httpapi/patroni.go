@@ -14,8 +14,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/protocol/errtext"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 // statusCanceled is the HTTP status of the gRPC code Canceled.

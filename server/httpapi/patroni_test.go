@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 const oldPatroni = "Patroni/3.0.2 Python/3.11.2 Linux"

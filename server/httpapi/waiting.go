@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 // Waiting answers requests as long as there is no member that could, for example because it waits for the

@@ -15,9 +15,9 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -120,7 +120,7 @@ func (c *Checker) unproven() bool {
 
 // Run compares the changes of the members until ctx ends.
 func (c *Checker) Run(ctx context.Context) error {
-	for next := wakeup.Ticker(ctx, interval, nil, nil); next(); {
+	for next := clock.Ticker(ctx, interval, nil, nil); next(); {
 		e := c.electorate()
 		if !c.Member.IsLeader() || len(e.all()) < 2 {
 			c.seen = nil

@@ -17,11 +17,11 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // peers are the other members of a test, with their checksums.
@@ -295,7 +295,7 @@ func (d dataOf) DataBytes() int64 { return int64(d) }
 
 // With a compaction in each minute, the size of the data decides how many there are in a day.
 func TestLargeComparisonsAreRare(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for size, want := range map[int64]int{50e6: 1440, 600e6: 144, 8e9: 10} {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {

@@ -14,7 +14,7 @@
 //     mvcc/backend, type Window). Special entries divide the log into windows. So all members have a
 //     checksum of exactly the same entries, whatever their progress. This finds a difference within
 //     seconds, and names the entries that have caused it. It does not find rows that were changed on the
-//     disk. The end of a window also has a checksum of the whole table of outcomes (package internal/tables/outcome).
+//     disk. The end of a window also has a checksum of the whole table of outcomes (package apply/outcome).
 //   - Rows. Members compute a checksum of all keys with their history: after a compaction, or at any
 //     other time. A member whose file fails its own checksum answers with that error. The more data there are,
 //     the more compactions pass without it. If members base their checksums at the compacted revision on different
@@ -46,7 +46,7 @@
 // The other members continue. The diverged member serves no client, because its answers may be wrong.
 // If it is the leader, it first transfers the leadership. Then it replaces its data file by that of the
 // leader, and clears the alarm. It keeps its log and its vote, which are not affected. Package
-// server/internal/data/repair contains this part, and the repair of a damaged file.
+// server/integrity contains this part, and the repair of a damaged file.
 //
 // The leader sends its file to one member at a time, and only after a majority has agreed with its own
 // changes and with all of its rows since the difference was found. So wrong data cannot spread.

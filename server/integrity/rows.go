@@ -14,11 +14,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/pace"
 )
 
 // rowsTimeout is how long the leader waits for the checksum of the rows of a member, which reads all of
@@ -36,7 +35,7 @@ func (c *Checker) RunRows(ctx context.Context) error {
 	defer stop()
 	all, stop := ticker(c.RowsInterval)
 	defer stop()
-	proofs := wakeup.Ticks(ctx, interval)
+	proofs := clock.Ticks(ctx, interval)
 	proof := proofs()
 	compared := int64(0) // the last compacted revision that was compared
 	tried := uint64(0)   // index of the last comparison for a member that waits for data
@@ -145,7 +144,7 @@ func (c *Checker) judgeRows(ctx context.Context, e electorate, rev int64, own ow
 		if !v.split || a.complete || time.Since(begun) > checksumTimeout {
 			return a, v
 		}
-		if backoff.Sleep(ctx, interval) != nil {
+		if clock.Sleep(ctx, interval) != nil {
 			return a, v
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -49,7 +49,7 @@ func (a *lane) renew(ctx context.Context, id int64, ending <-chan struct{}) (int
 	a.mu.Lock()
 	a.waiting = append(a.waiting, r)
 	a.mu.Unlock()
-	wakeup.Send(a.wake)
+	clock.Wake(a.wake)
 	select {
 	case <-r.done:
 		return r.ttl, r.err

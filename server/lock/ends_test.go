@@ -13,11 +13,11 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/hangup"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/mvcc/query"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // endable is a Hold stream whose context and connection a test can end.
@@ -57,7 +57,7 @@ var endsByMember = map[string]func(m *member, s *endable){
 // If the member ends a stream, the holder keeps its lock and a waiter its place. Both can follow their keys at another
 // member. Without renewals, the keys end with their leases.
 func TestMemberEndsHold(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	const ttl = 10
 	for name, end := range endsByMember {

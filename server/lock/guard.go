@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // guard is the key that keeps a lost lock from others. It belongs to the owner key, not to a call, so it outlives
@@ -227,7 +227,7 @@ const lateWriteReads = 5
 // findWrite reports whether a write with an unknown outcome has created the keys, and then sets their create revision.
 // Otherwise the revoke of the guard makes that write fail, if it still arrives.
 func (p *keeper) findWrite(ctx context.Context) bool {
-	for reads := 0; reads < lateWriteReads && backoff.Sleep(ctx, retries.Max) == nil; {
+	for reads := 0; reads < lateWriteReads && clock.Sleep(ctx, retries.Max) == nil; {
 		kv, _, err := p.s.get(ctx, p.guard.key, false)
 		if kv != nil {
 			p.owner.create = kv.GetCreateRevision()
@@ -263,7 +263,7 @@ func (p *keeper) waitDeleted(ctx context.Context) bool {
 	defer p.unsubscribe()
 	for ctx.Err() == nil {
 		if p.sub == nil {
-			_ = backoff.Sleep(ctx, retries.Max) // the loop checks ctx
+			_ = clock.Sleep(ctx, retries.Max) // the loop checks ctx
 			p.subscribe()
 			continue
 		}
@@ -287,10 +287,10 @@ func (p *keeper) waitDeleted(ctx context.Context) bool {
 // it waits for the longest possible one. No call writes that key after the deletion of the owner key.
 func (p *keeper) waitDelay(ctx context.Context) {
 	longest := p.s.now().Add(longestDelay(p.guard.session))
-	if backoff.Sleep(ctx, p.guard.delay) != nil {
+	if clock.Sleep(ctx, p.guard.delay) != nil {
 		return
 	}
 	if kv, _, _ := p.s.get(ctx, p.guard.key, true); kv.GetVersion() != 1 {
-		_ = backoff.Sleep(ctx, p.s.until(longest)) // the caller checks ctx
+		_ = clock.Sleep(ctx, p.s.until(longest)) // the caller checks ctx
 	}
 }

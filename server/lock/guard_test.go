@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // askDelay returns a request for the lock l with a lock delay.
@@ -36,7 +36,7 @@ func (m *member) wantDelay(delay time.Duration, lose func()) {
 
 // A repeated call keeps the lock delay, whatever becomes of the first call and its member.
 func TestRepeatedCallKeepsDelay(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name          string
@@ -74,7 +74,7 @@ func TestRepeatedCallKeepsDelay(t *testing.T) {
 
 // A stream that follows a key keeps its lock delay after the member that was asked for the lock has stopped.
 func TestFollowerKeepsDelay(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, state := range []coorddpb.HoldState{waiting, held} {
 		t.Run(state.String(), func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestFollowerKeepsDelay(t *testing.T) {
 
 // A stream that follows a key does not grant the lock if the guard has ended, before the call or while it waited.
 func TestFollowerWithoutGuard(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, late := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

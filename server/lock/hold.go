@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/hangup"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // holdStream is one Hold stream.

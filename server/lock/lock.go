@@ -8,7 +8,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/hangup"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // Lock acquires a lock, and waits for it unless the request says try. The header contains only the

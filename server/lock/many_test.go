@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testrace"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // manyWaiters is the number of waiters in TestManyWaiters.
@@ -24,7 +24,7 @@ const maxWaiterBytes = 14 << 10
 func TestManyWaiters(t *testing.T) {
 	m := one(t)
 	n := manyWaiters
-	if testing.Short() || testrace.Enabled {
+	if testing.Short() || testenv.Race {
 		n /= 20
 	}
 	leases := make([]int64, n)
@@ -69,7 +69,7 @@ func TestManyWaiters(t *testing.T) {
 	}
 	each := (memory() - before) / uint64(n)
 	t.Logf("%d bytes for each waiter, with its key in the store", each)
-	if !testrace.Enabled && n == manyWaiters && each > maxWaiterBytes {
+	if !testenv.Race && n == manyWaiters && each > maxWaiterBytes {
 		t.Errorf("a waiter takes %d bytes", each)
 	}
 	if h := m.node.Hub().Stats(); h.Streams != 1 || h.Watchers != 1 {

@@ -12,13 +12,13 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // TestLargeQueues checks that callers cannot fill the memory by using data of any size as a queue, and that
 // other queues keep working.
 func TestLargeQueues(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		m := cluster(t, 1)[0]
 		put := func(key string) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // maxPending and maxPendingBytes are the number and the size of the changes that wait for a slow
@@ -74,7 +74,7 @@ func (o *observer) fail(err error) {
 	o.signal()
 }
 
-func (o *observer) signal() { wakeup.Send(o.wake) }
+func (o *observer) signal() { clock.Wake(o.wake) }
 
 // take returns and removes the pending changes. If there are none, it returns the error of fail.
 func (o *observer) take() ([]LeaderChange, error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // cleanupTimeout bounds the deletion of a key whose caller is gone.
@@ -242,7 +242,7 @@ func (s *Service) deleteUnused(k *ownerKey, deleted func()) {
 			ctx, release := s.bind(byMember)
 			defer release()
 			err := s.retry(ctx, remove)
-			for errors.Is(err, errs.ErrCorrupt) && backoff.Sleep(ctx, retries.Max) == nil {
+			for errors.Is(err, errs.ErrCorrupt) && clock.Sleep(ctx, retries.Max) == nil {
 				err = s.retry(ctx, remove)
 			}
 			s.reportLeft(k, err)

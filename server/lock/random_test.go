@@ -19,8 +19,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/watch"
 )
@@ -34,11 +33,11 @@ var (
 // while members are cut off and quorums are lost. The service keeps each promise, and leaves nothing behind.
 func TestRandomCalls(t *testing.T) {
 	t.Parallel()
-	first := testseed.Or(t, *firstSeed)
+	first := testenv.SeedOr(t, *firstSeed)
 	for i := range *seedCount {
 		t.Run(fmt.Sprint(first+i), func(t *testing.T) {
 			if i > 0 {
-				testlong.Skip(t)
+				testenv.SkipLong(t)
 			}
 			synctest.Test(t, func(t *testing.T) { newRun(t, first+i).play() })
 		})

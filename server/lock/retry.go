@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // retries bounds the waits between attempts while the cluster has no leader.
-var retries = backoff.Policy{Min: 20 * time.Millisecond, Max: time.Second}
+var retries = clock.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
 // transient reports whether err can go away by itself: the cluster has no leader, changes it, or is
 // overloaded.

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // refusing is the store of a member whose disk can hang.
@@ -56,7 +56,7 @@ func TestWithdrawnMember(t *testing.T) {
 
 // A waiter gives up while the cluster refuses all writes. Its key must not get the lock afterwards.
 func TestWaiterGivesUpDuringAlarm(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := one(t)

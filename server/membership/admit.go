@@ -11,7 +11,6 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
 )
 
@@ -46,7 +45,7 @@ type Applicant struct {
 // If Admit is interrupted, the new member calls it again, with the same id.
 func (c *Changes) Admit(ctx context.Context, a Applicant) ([]*rpcpb.Member, error) {
 	id, replica := a.ID, a.Replica
-	if replica && c.State().Level() < formatlevel.ReadReplicas { // before a lost member is removed
+	if replica && c.State().Level() < member.ReadReplicasLevel { // before a lost member is removed
 		return nil, errs.ErrReplicasUnsupported
 	}
 	if !c.Leader.IsSelf() {

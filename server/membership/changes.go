@@ -11,10 +11,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/tables/formatlevel"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // ChangeLog replicates changes of members.
@@ -120,7 +118,7 @@ func (c *Changes) add(ctx context.Context, m *member.Member, name string) (*rpcp
 	members, err := c.apply(ctx, change{
 		id: m.ID,
 		check: func(members []*member.Member) error {
-			if m.IsReplica && c.State().Level() < formatlevel.ReadReplicas {
+			if m.IsReplica && c.State().Level() < member.ReadReplicasLevel {
 				return errs.ErrReplicasUnsupported
 			}
 			if err := c.names.check(name, members); err != nil {
@@ -223,7 +221,7 @@ func (c *Changes) promote(ctx context.Context, id uint64) ([]*rpcpb.Member, erro
 		id: member.ID(id),
 		check: func(members []*member.Member) error {
 			// A learner that has not published itself is not ready, even if it has caught up. Otherwise it
-			// could lose its files after its first vote and then vote again, see package internal/forming/splitbrain.
+			// could lose its files after its first vote and then vote again, see package cluster/splitbrain.
 			if ready, err := c.Leader.CaughtUp(ctx, id); err != nil {
 				return err
 			} else if m := c.Get(id); !ready || m == nil || !m.Started() {
@@ -244,7 +242,7 @@ func (c *Changes) Run(ctx context.Context) error {
 	busy := func() bool {
 		return slices.ContainsFunc(c.State().Members(), func(m *member.Member) bool { return m.AutoPromote })
 	}
-	for next := wakeup.Ticker(ctx, c.Interval, c.changed.Next, busy); next(); {
+	for next := clock.Ticker(ctx, c.Interval, c.changed.Next, busy); next(); {
 		if !c.Leader.IsSelf() {
 			continue
 		}
@@ -289,7 +287,7 @@ func (c *Changes) apply(ctx context.Context, x change) ([]*rpcpb.Member, error) 
 		}
 		if !confirmed { // the connection to a member that has just died may not have ended yet
 			confirmed = true
-			backoff.Sleep(ctx, confirmAfter)
+			clock.Sleep(ctx, confirmAfter)
 			continue
 		}
 		if x.prepare != nil {

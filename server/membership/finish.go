@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/cluster/restored"
 	"github.com/coordd/coordd/member"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/cluster/restored"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 )

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/nettimeout"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // Join finds the running cluster that a new member joins. An operator has added the member before, so
@@ -63,7 +63,7 @@ func (j *Join) Find(ctx context.Context) (*Cluster, error) {
 		return nil, fmt.Errorf("member %s cannot join a running cluster (--initial-cluster-state existing): "+
 			"--initial-cluster lists no other member; add a member of the cluster", j.Name)
 	}
-	ctx, cancel := nettimeout.WithTimeout(ctx, j.Timeout)
+	ctx, cancel := dial.WithTimeout(ctx, j.Timeout)
 	defer cancel()
 	var reason error
 	for {
@@ -77,7 +77,7 @@ func (j *Join) Find(ctx context.Context) (*Cluster, error) {
 		if reason == nil || !errors.Is(err, errSilent) { // an answer explains more than silence
 			reason = err
 		}
-		backoff.Sleep(ctx, j.Pause)
+		clock.Sleep(ctx, j.Pause)
 		if ctx.Err() != nil || errors.Is(err, errLostData) || errors.Is(err, errVersion) || errors.Is(err, member.ErrNameTaken) {
 			return nil, fmt.Errorf("member %s cannot join a running cluster (--initial-cluster-state existing): %w", j.Name, reason)
 		}
@@ -98,7 +98,7 @@ func (j *Join) try(ctx context.Context, others, self []string) (*Cluster, error)
 	var found []*peerpb.InfoResponse
 	var failed error
 	for _, url := range others {
-		limited, cancel := nettimeout.WithTimeout(ctx, j.Timeout/4)
+		limited, cancel := dial.WithTimeout(ctx, j.Timeout/4)
 		info, err := j.Info(limited, url)
 		cancel()
 		if err == nil {

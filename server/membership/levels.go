@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // RunLevels raises the format level while this member is the leader, and logs the level. It returns
@@ -26,7 +26,7 @@ func (v *Versions) RunLevels(ctx context.Context) error {
 		return nil
 	}
 	logged := ""
-	retries := backoff.Policy{Min: v.Pause, Max: v.Interval}
+	retries := clock.Backoff{Min: v.Pause, Max: v.Interval}
 	for attempt := 0; v.State().Level() < v.Accepted; attempt++ {
 		err := v.raise(ctx)
 		if err != nil && ctx.Err() == nil && err.Error() != logged {

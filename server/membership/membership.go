@@ -43,9 +43,8 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Log is the replicated log of the cluster.
@@ -97,7 +96,7 @@ type Options struct {
 type Membership struct {
 	Options
 	ready   chan struct{} // closed when Publish is done
-	changed wakeup.Signal // sent by UpdatePeers
+	changed clock.Signal  // sent by UpdatePeers
 
 	mu    sync.Mutex          // guards found
 	found map[uint64][]string // see Found
@@ -230,7 +229,7 @@ func (m *Membership) Ready() <-chan struct{} { return m.ready }
 // none. It retries failed requests until ctx ends. It always returns nil.
 //
 // It first waits for Begun. Otherwise the member could be published while its own log is still
-// empty. After a restart, the others would conclude that it has lost its data, see package internal/forming/splitbrain.
+// empty. After a restart, the others would conclude that it has lost its data, see package cluster/splitbrain.
 func (m *Membership) Publish(ctx context.Context) error {
 	select {
 	case <-m.Begun:
@@ -301,6 +300,6 @@ func (m *Membership) retry(ctx context.Context, request func(ctx context.Context
 			return
 		}
 		m.Logger.Debug("failed to publish this member", zap.Error(err))
-		backoff.Sleep(ctx, m.Pause)
+		clock.Sleep(ctx, m.Pause)
 	}
 }

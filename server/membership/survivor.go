@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/lineage"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/cluster/lineage"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Survivor finds out whether the cluster of a member works without it. Only if it does not, the member
@@ -27,7 +27,7 @@ type Survivor struct {
 // leader within two election timeouts, so Check asks again for that time. It also does while a majority
 // answers without a leader, because that may be electing one.
 func (s *Survivor) Check(ctx context.Context) error {
-	for end := time.Now().Add(3 * s.ElectionTimeout); ; backoff.Sleep(ctx, s.Pause) {
+	for end := time.Now().Add(3 * s.ElectionTimeout); ; clock.Sleep(ctx, s.Pause) {
 		follower, leader, majority := s.ask(ctx)
 		switch {
 		case ctx.Err() != nil:

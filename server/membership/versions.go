@@ -12,9 +12,9 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Informants sends questions to the other members.
@@ -43,7 +43,7 @@ type Versions struct {
 
 // Run checks the version from time to time while this member is the leader. It returns nil when ctx ends.
 func (v *Versions) Run(ctx context.Context) error {
-	for next := wakeup.Ticker(ctx, v.Interval, nil, nil); next(); {
+	for next := clock.Ticker(ctx, v.Interval, nil, nil); next(); {
 		if !v.IsLeader() {
 			continue
 		}

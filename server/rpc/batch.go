@@ -20,15 +20,14 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/batch"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/base/wakeup"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol"
 )
 
 const (
 	// maxIdleWorkers bounds the goroutines of all streams of batches that wait for a call. They are kept for the same
 	// reason as callWorkers.
-	maxIdleWorkers = 2 * batch.MaxOpen
+	maxIdleWorkers = 2 * protocol.BatchMaxOpen
 	// minStreams is the smallest limit of streams per connection at which a stream of batches may occupy one.
 	minStreams = 100
 	// maxLargeReads bounds the large responses to reads that wait on one stream, in bytes.
@@ -68,7 +67,7 @@ func (s *Services) registerCalls(r registrar) {
 	small.calls = new(sync.Pool)
 	desc, kv, batched := r.h.wrap(&own), r.h.wrap(kvDesc()), small.wrap(kvDesc())
 	for i, m := range kv.Methods {
-		method, ok := batch.MethodOf("/" + kv.ServiceName + "/" + m.MethodName)
+		method, ok := protocol.BatchMethodOf("/" + kv.ServiceName + "/" + m.MethodName)
 		if !ok {
 			continue
 		}
@@ -106,10 +105,10 @@ func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 		stream:       stream,
 		work:         make(chan *batchCall),
 		wake:         make(chan struct{}, 1),
-		room:         make(chan struct{}, batch.MaxOpen),
+		room:         make(chan struct{}, protocol.BatchMaxOpen),
 		running:      map[uint64]*batchCall{},
 	}
-	b.alarm = batch.NewAlarm(&b.mu, b.running)
+	b.alarm = protocol.NewBatchAlarm(&b.mu, b.running)
 	defer context.AfterFunc(s.stopping, func() { b.close(nil) })()
 	go func() { b.close(b.receive()) }() // ends with the stream
 	err := b.send()
@@ -130,8 +129,8 @@ type batchStream struct {
 
 	mu      sync.Mutex // guards the fields below, and the start of calls
 	running map[uint64]*batchCall
-	alarm   *batch.Alarm[*batchCall]
-	answers batch.Answers
+	alarm   *protocol.BatchAlarm[*batchCall]
+	answers protocol.BatchAnswers
 	small   bool // the client has set small_answers
 	// bytes is the size of the requests without small_answers.
 	bytes   int
@@ -151,11 +150,11 @@ func (b *batchStream) receive() error {
 			return err
 		}
 		// Decoded calls take much more memory than encoded ones, and keep it while they wait.
-		if len(r.GetCalls()) > batch.MaxOpen || len(r.GetCanceled()) > batch.MaxOpen ||
+		if len(r.GetCalls()) > protocol.BatchMaxOpen || len(r.GetCanceled()) > protocol.BatchMaxOpen ||
 			len(r.GetToken()) > protocol.MaxMetadataBytes {
 			return status.Errorf(codes.InvalidArgument,
 				"coordd: a batch may have %d calls, as many canceled ones, and a token of %d bytes: send smaller ones",
-				batch.MaxOpen, protocol.MaxMetadataBytes)
+				protocol.BatchMaxOpen, protocol.MaxMetadataBytes)
 		}
 		if r.GetToken() != callers.token {
 			callers = b.contexts(r.GetToken())
@@ -277,13 +276,13 @@ func (b *batchStream) run(c *batchCall, decode func(any) error) {
 	}
 	c.end(context.Canceled)
 	delete(b.running, c.message.GetId())
-	b.answer(batch.Answer{
+	b.answer(protocol.BatchAnswer{
 		ID:       c.message.GetId(),
 		Response: data,
 		Err:      err,
 		Read:     c.read,
 	})
-	if b.bytes >= batch.StreamBytes && len(b.running) == 0 { // so no call has to wait for the end of the stream
+	if b.bytes >= protocol.BatchStreamBytes && len(b.running) == 0 { // so no call has to wait for the end of the stream
 		b.closed = true
 	}
 	b.mu.Unlock()
@@ -292,11 +291,11 @@ func (b *batchStream) run(c *batchCall, decode func(any) error) {
 
 // answer queues an answer. It keeps large responses to reads out of the way of other calls, as package batch describes.
 // The caller holds b.mu.
-func (b *batchStream) answer(a batch.Answer) {
+func (b *batchStream) answer(a protocol.BatchAnswer) {
 	largeRead := a.Read && a.Large()
 	if largeRead && b.small {
 		a.Response.Free()
-		b.answers.Add(batch.Answer{ID: a.ID, TooLarge: true})
+		b.answers.Add(protocol.BatchAnswer{ID: a.ID, TooLarge: true})
 		return
 	}
 	b.answers.Add(a)
@@ -309,7 +308,7 @@ func (b *batchStream) answer(a batch.Answer) {
 	}
 }
 
-func (b *batchStream) notify() { wakeup.Send(b.wake) }
+func (b *batchStream) notify() { clock.Wake(b.wake) }
 
 // close lets no further call start. With an error, the stream ends at once.
 func (b *batchStream) close(err error) {

@@ -22,16 +22,15 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/batch"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/mvcc/query"
+	"github.com/coordd/coordd/protocol"
 )
 
 // batchConn sends each call that a batch can contain in one.
 type batchConn struct{ grpc.ClientConnInterface }
 
 func (c batchConn) Invoke(ctx context.Context, name string, args, reply any, opts ...grpc.CallOption) error {
-	method, ok := batch.MethodOf(name)
+	method, ok := protocol.BatchMethodOf(name)
 	if !ok {
 		return c.ClientConnInterface.Invoke(ctx, name, args, reply, opts...)
 	}
@@ -61,7 +60,7 @@ func (c batchConn) Invoke(ctx context.Context, name string, args, reply any, opt
 type idConn struct{ grpc.ClientConnInterface }
 
 func (c idConn) Invoke(ctx context.Context, name string, args, reply any, opts ...grpc.CallOption) error {
-	if method, ok := batch.MethodOf(name); ok && method != coorddpb.BatchCall_RANGE {
+	if method, ok := protocol.BatchMethodOf(name); ok && method != coorddpb.BatchCall_RANGE {
 		name = "/" + services.Calls_ServiceDesc.ServiceName + "/" + path.Base(name)
 		id := &coorddpb.WriteID{Client: rand.Uint64()}
 		if offer, err := services.NewCallsClient(c.ClientConnInterface).Begin(ctx, new(coorddpb.BeginRequest)); err == nil {
@@ -225,17 +224,17 @@ func TestBatchEndsWithMember(t *testing.T) {
 func TestBatchIsBounded(t *testing.T) {
 	withBatch(t, func(b *batchTest) {
 		r := new(coorddpb.BatchRequest)
-		for id := range uint64(batch.MaxOpen + 10) {
+		for id := range uint64(protocol.BatchMaxOpen + 10) {
 			r.Calls = append(r.Calls, getCall(id, "slow"))
 		}
 		streams := []services.Calls_BatchClient{b.stream}
-		for range maxIdleWorkers / batch.MaxOpen {
+		for range maxIdleWorkers / protocol.BatchMaxOpen {
 			stream, _ := openBatch(with(b.t), b.conn)
 			streams = append(streams, stream)
 		}
 		for _, b.stream = range streams {
-			b.send(&coorddpb.BatchRequest{Calls: r.Calls[:batch.MaxOpen]})
-			b.send(&coorddpb.BatchRequest{Calls: r.Calls[batch.MaxOpen:]})
+			b.send(&coorddpb.BatchRequest{Calls: r.Calls[:protocol.BatchMaxOpen]})
+			b.send(&coorddpb.BatchRequest{Calls: r.Calls[protocol.BatchMaxOpen:]})
 		}
 		open := 0
 		b.handlers.limits.mu.Lock()
@@ -243,7 +242,7 @@ func TestBatchIsBounded(t *testing.T) {
 			open += c.open
 		}
 		b.handlers.limits.mu.Unlock()
-		if open != len(streams)*batch.MaxOpen {
+		if open != len(streams)*protocol.BatchMaxOpen {
 			b.t.Errorf("%d open calls on %d streams", open, len(streams))
 		}
 		close(b.free)
@@ -306,7 +305,7 @@ func withPrevious(id uint64, key string) *coorddpb.BatchCall {
 // Only reads are too large, since the response to a write cannot be made again.
 func TestSmallAnswers(t *testing.T) {
 	withBatch(t, func(b *batchTest) {
-		large := string(make([]byte, batch.SmallBytes))
+		large := string(make([]byte, protocol.BatchSmallBytes))
 		b.mustPut(b.t, "large", large)
 		b.mustPut(b.t, "replaced", large)
 		b.mustPut(b.t, "small", large[200:])
@@ -386,7 +385,7 @@ func TestLongStreamEnds(t *testing.T) {
 	for _, small := range []bool{false, true} {
 		withBatch(t, func(b *batchTest) {
 			b.send(&coorddpb.BatchRequest{SmallAnswers: small, Calls: getCalls(0, 1, "slow")})
-			b.send(&coorddpb.BatchRequest{Calls: getCalls(1, 1, strings.Repeat("k", batch.StreamBytes))})
+			b.send(&coorddpb.BatchRequest{Calls: getCalls(1, 1, strings.Repeat("k", protocol.BatchStreamBytes))})
 			b.send(&coorddpb.BatchRequest{Calls: getCalls(2, 1, "k")})
 			b.want(map[uint64]codes.Code{1: codes.OK, 2: codes.OK})
 			close(b.free)
@@ -421,13 +420,13 @@ func TestCallsWithChangedMetadata(t *testing.T) {
 
 func TestOversizedBatchIsRefused(t *testing.T) {
 	s := serve(t, nil)
-	calls := make([]*coorddpb.BatchCall, batch.MaxOpen+1)
+	calls := make([]*coorddpb.BatchCall, protocol.BatchMaxOpen+1)
 	for i := range calls {
 		calls[i] = getCall(uint64(i), "k")
 	}
 	for name, r := range map[string]*coorddpb.BatchRequest{
 		"calls":    {Calls: calls},
-		"canceled": {Canceled: make([]uint64, batch.MaxOpen+1), Calls: calls[:1]},
+		"canceled": {Canceled: make([]uint64, protocol.BatchMaxOpen+1), Calls: calls[:1]},
 		"token":    {Token: strings.Repeat("t", protocol.MaxMetadataBytes+1), Calls: calls[:1]},
 	} {
 		stream, err := openBatch(with(t), s.conn)

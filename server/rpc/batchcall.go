@@ -42,7 +42,7 @@ func (c *batchCall) Err() error {
 // Value implements context.Context.
 func (c *batchCall) Value(key any) any { return c.values.Value(key) }
 
-// Due implements batch.Call.
+// Due implements protocol.BatchCall.
 func (c *batchCall) Due() time.Time {
 	if c.err != nil {
 		return time.Time{}
@@ -50,7 +50,7 @@ func (c *batchCall) Due() time.Time {
 	return c.deadline
 }
 
-// Expire implements batch.Call.
+// Expire implements protocol.BatchCall.
 func (c *batchCall) Expire() { c.end(context.DeadlineExceeded) }
 
 // end ends the context, unless it has ended. The caller holds the lock of the stream.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
 // Credentials verifies who calls. Package access's Access implements it. Any goroutine may call its
@@ -66,7 +65,7 @@ func (a callers) identify(ctx context.Context, m *method) (context.Context, erro
 	if a.trusted {
 		ctx = auth.AsMember(ctx)
 	}
-	if m.Need == methods.NeedNothing || m.Need == methods.NeedEach {
+	if m.Need == needNothing || m.Need == needEach {
 		return ctx, nil
 	}
 	var c *auth.Caller

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/watch"
 )
 

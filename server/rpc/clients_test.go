@@ -18,7 +18,6 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
 // from returns the context of a call from an address.
@@ -106,7 +105,7 @@ func TestClientRequestRate(t *testing.T) {
 			}
 			return err
 		}
-		put, renewal := new(method), &method{Row: methods.Row{Urgent: true}}
+		put, renewal := new(method), &method{methodRow: methodRow{Urgent: true}}
 		accepted := 0
 		for range 100 * 16 { // twice the rate for 50 s
 			if err := send("10.0.0.1", put); err == nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/server/health"
 )
 
 // cutoff sends clients away while no leader answers this member. The package comment has the rules.

@@ -18,8 +18,8 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/server/health"
 )
 
 // cutNode is a member whose contact a test sets. It answers all calls that reach it.

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/health"
 )
 
 // detourTime is the time for which a dismissed client of etcd waits for its next handshake. It must be well below

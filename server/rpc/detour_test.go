@@ -17,9 +17,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/request/methods"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/server/health"
 )
 
 // slowNode is a member that refuses for its slowness until it is cured.
@@ -105,7 +104,7 @@ func TestSlowMemberKeepsConnectionWithLocks(t *testing.T) {
 	ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: c.RemoteAddr()})
 	for fate, refused := range map[int32]bool{0: true, withLocks: false} {
 		c.fate.Store(fate)
-		if err := new(detour).refuse(ctx, &method{Row: methods.Of(services.Lock_Unlock_FullMethodName)}, "slow"); (err != nil) != refused {
+		if err := new(detour).refuse(ctx, &method{methodRow: methodOf(services.Lock_Unlock_FullMethodName)}, "slow"); (err != nil) != refused {
 			t.Errorf("fate %d: %v", fate, err)
 		}
 	}

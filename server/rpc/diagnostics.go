@@ -13,10 +13,9 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/server/internal/observe/activity"
-	"github.com/coordd/coordd/server/internal/observe/report"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/protocol/errcode"
+	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/server/lock"
 )
 
@@ -35,7 +34,7 @@ type Reports interface {
 type diagnosticsService struct {
 	services.UnimplementedDiagnosticsServer
 	node     Node
-	activity *activity.Recorder
+	activity *activityRecorder
 	locks    *lock.Service
 }
 
@@ -82,7 +81,7 @@ func (s *diagnosticsService) Describe(
 // Describe returns the description that a user with the role root gets, for periodic checks. It counts as no
 // call of a client, and its results of TLS handshakes can be a minute old.
 func (s *Services) Describe(ctx context.Context) (*coorddpb.DescribeResponse, error) {
-	return s.diagnostics.Describe(report.Routine(auth.AsMember(ctx)), nil)
+	return s.diagnostics.Describe(health.WithRoutine(auth.AsMember(ctx)), nil)
 }
 
 // Activity counts the calls at this member for some time.
@@ -101,8 +100,8 @@ func (s *diagnosticsService) Activity(
 		return nil, err
 	}
 	resp.Header = complete(s.node, nil)
-	resp.Waiters = activity.Top(s.locks.Waiters())
-	resp.Queues = activity.Top(s.locks.Queues(ctx, s.node.LeasedKeys()))
+	resp.Waiters = topActivity(s.locks.Waiters())
+	resp.Queues = topActivity(s.locks.Queues(ctx, s.node.LeasedKeys()))
 	return resp, nil
 }
 

@@ -34,7 +34,7 @@
 //  7. The service answers.
 //  8. The wrapper translates its error to a gRPC status.
 //  9. The wrapper counts the status code, and logs the call without values if it was slow
-//     (slow.go). The audit log gets a line (package server/audit).
+//     (slow.go). The audit log gets a line (package server/rpc).
 //
 // The gate refuses a call in these cases:
 //
@@ -89,7 +89,7 @@
 //
 // # Permissions
 //
-// Package server/internal/request/methods has a row for each method. A method without a row is refused. A row
+// Package server/rpc has a row for each method. A method without a row is refused. A row
 // does not have the keys: they are checked where they are read or written, by the node, by the watch
 // hub and by package apply. The context carries the caller there (package auth).
 //

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/budget"
 	"google.golang.org/grpc"
 )
@@ -126,7 +126,7 @@ func streamKeys(t *testing.T, conn grpc.ClientConnInterface, r *rpcpb.RangeReque
 
 // A response keeps its memory until it is sent. Other calls wait until then, or until they end.
 func TestAnswersShareMemory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	n := newTestMember(t)
 	fillKeys(t, n, 9)
 	s := newKV(n, n, budget.New(budget.Config{Call: 1 << 20, All: 1 << 20}), 128, 1<<20)

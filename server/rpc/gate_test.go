@@ -18,8 +18,8 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/server/health"
 )
 
 // somethingOfEach returns calls of all kinds, by name.

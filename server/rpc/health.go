@@ -8,7 +8,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/health"
 )
 
 // liveService is the name under which the health service answers like /livez. Without a name, it answers like

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/health"
 )
 
 // statusStream collects what a watch of the health service sends.

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/grpc/peer"
 
-	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -31,8 +30,8 @@ func overHTTP(ctx context.Context) bool {
 	return ok
 }
 
-// Shared is for [connshare.FromContext].
-func (a httpAddr) Shared() *connshare.Conn { return connshare.Of(a.conn) }
+// Shared is for [SharedConnFrom].
+func (a httpAddr) Shared() *SharedConn { return sharedConnOf(a.conn) }
 
 // HungUp reports whether the client has closed the connection.
 func (a httpAddr) HungUp() bool { return transport.HungUp(a.conn) }

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 const (

@@ -16,17 +16,13 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/trace"
-	"github.com/coordd/coordd/server/audit"
-	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/observe/activity"
-	"github.com/coordd/coordd/server/internal/request/methods"
+	"github.com/coordd/coordd/server/health"
 )
 
 // method is everything about a method that is looked up at registration.
 type method struct {
-	methods.Row
+	methodRow
 	*counters
 	name   string // "/service/method"
 	stream bool
@@ -41,14 +37,14 @@ type handlers struct {
 	limits *clients
 	intake *intakes // nil for calls in batches
 	slow   *slowLog
-	audit  *audit.Log
+	audit  *AuditLog
 	trace  trace.Start // nil if disabled
 	leader *leaderWatch
 	cutoff *cutoff
 	detour *detour
 	// calls has unused values of *call.
 	calls    *sync.Pool
-	activity *activity.Recorder
+	activity *activityRecorder
 }
 
 // registrar registers services with wrapped handlers.
@@ -96,7 +92,7 @@ func (h *handlers) method(service string, info grpc.MethodInfo) *method {
 		many:     info.IsClientStream,
 		status:   grpcerr.ToStatus,
 	}
-	m.Row = methods.Of(m.name)
+	m.methodRow = methodOf(m.name)
 	if m.NoCodes {
 		m.status = grpcerr.ToUnknown
 	}
@@ -175,22 +171,22 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 }
 
 // connection returns the connection of a call, or nil. It assigns the connection to its first user.
-func (h *handlers) connection(ctx context.Context, m *method) *connshare.Conn {
-	conn := connshare.FromContext(ctx)
-	if conn.Anonymous() {
+func (h *handlers) connection(ctx context.Context, m *method) *SharedConn {
+	conn := SharedConnFrom(ctx)
+	if conn.anonymous() {
 		user := auth.FromContext(ctx).User
 		if user == "" && m.stream && h.authorizer.Users().Enabled { // some streams identify their caller later or never
 			if c, err := h.caller(ctx); err == nil {
 				user = c.User
 			}
 		}
-		conn.SetUser(user)
+		conn.setUser(user)
 	}
 	return conn
 }
 
-// enter is [connshare.Conn.Enter]. It dismisses a connection that is leaving, so that no session will belong to it.
-func enter(ctx context.Context, conn *connshare.Conn, lasting bool) error {
+// enter is [SharedConn.Enter]. It dismisses a connection that is leaving, so that no session will belong to it.
+func enter(ctx context.Context, conn *SharedConn, lasting bool) error {
 	err := conn.Enter(lasting)
 	if err == nil && conn.Leaving() {
 		dismiss(ctx, 0)
@@ -271,7 +267,7 @@ func (c *call) end(reply any, err error) {
 			c.h.slow.unary(c, took, reply, err)
 		}
 		if c.h.activity.Active() && !c.m.Diagnostic {
-			c.h.activity.Call(activity.Call{
+			c.h.activity.Call(activityCall{
 				Method:  c.m.name,
 				Client:  clientName(c.ctx),
 				Request: c.req,
@@ -346,7 +342,7 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	}
 	if err != nil {
 		err = m.status(err)
-		h.audit.StreamEnd(ctx, m.name, nil, err)
+		h.audit.streamEnd(ctx, m.name, nil, err)
 		return err
 	}
 	if required || m.Renews {
@@ -354,7 +350,7 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 		ctx, done = h.leader.watch(ctx, streamRule{required: required, from: refusesFrom(ctx, m)})
 		defer done()
 	}
-	if m.Need == methods.NeedEach {
+	if m.Need == needEach {
 		ctx = context.WithValue(ctx, clientKey{}, from)
 	}
 	counted := &countedStream{
@@ -367,7 +363,7 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	err = next(srv, counted)
 	h.limits.noteFailure(ctx, err)
 	err = h.gate.answer(ctx, m, err)
-	h.audit.StreamEnd(ctx, m.name, counted.req, err)
+	h.audit.streamEnd(ctx, m.name, counted.req, err)
 	return err
 }
 
@@ -423,7 +419,7 @@ func (s *countedStream) RecvMsg(v any) error {
 			s.h.activity.Request(v)
 			s.req = v
 		}
-		if s.m.Need != methods.NeedEach {
+		if s.m.Need != needEach {
 			s.h.audit.Message(s.ctx, s.m.name, v)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed/inproc"
-	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/server/gateway"
 )
 
 // errNoPath is the error of methods that the JSON gateway does not offer.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/health"
 )
 
 // leaderChecks is the number of successive checks without a leader after which streams end.

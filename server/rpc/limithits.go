@@ -9,8 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/server/internal/observe/activity"
-	"github.com/coordd/coordd/server/internal/request/cost"
+	"github.com/coordd/coordd/server/request"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -41,7 +40,7 @@ func (c *clients) refuse(name, flag string) {
 func (c *clients) noteFailure(ctx context.Context, err error) {
 	var flag string
 	switch {
-	case errors.Is(err, cost.ErrTooMuchWork):
+	case errors.Is(err, request.ErrTooMuchWork):
 		flag = workFlag
 	case errors.Is(err, errs.ErrTooManyLeases):
 		flag = leasesFlag
@@ -85,6 +84,6 @@ func (c *clients) slowClients(lagging map[watch.Laggard]int64) []*coorddpb.Tally
 		}
 		counts[name] += n
 	}
-	top := activity.Top(counts)
+	top := topActivity(counts)
 	return top[:min(len(top), maxSlowClients)]
 }

@@ -13,10 +13,9 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/base/connshare"
-	"github.com/coordd/coordd/internal/base/hangup"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol/hangup"
 	"github.com/coordd/coordd/server/lock"
 )
 
@@ -79,7 +78,7 @@ func (t *Connections) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 		since:    time.Now(),
 		host:     transport.Origin(conn.RemoteAddr()),
 	}
-	tracked.shared = connshare.Of(raw)
+	tracked.shared = sharedConnOf(raw)
 	tracked.long = budget.Sender{Steps: t.of.steps, Client: tracked.host}
 	if !t.open.add(tracked) {
 		_ = tracked.Close()
@@ -119,8 +118,8 @@ type trackedConn struct {
 	// ends lies below pingConn, so that it sees all frames.
 	ends   *hangup.Conn
 	long   budget.Sender
-	shared *connshare.Conn // may be nil
-	fate   atomic.Int32    // 0 at first, then withLocks or dismissed
+	shared *SharedConn  // may be nil
+	fate   atomic.Int32 // 0 at first, then withLocks or dismissed
 }
 
 // The fates of a connection. They exclude each other, see dismiss.
@@ -160,8 +159,8 @@ type trackedAddr struct {
 	conn *trackedConn
 }
 
-// Shared is for [connshare.FromContext].
-func (a trackedAddr) Shared() *connshare.Conn { return a.conn.shared }
+// Shared is for [SharedConnFrom].
+func (a trackedAddr) Shared() *SharedConn { return a.conn.shared }
 
 // Socket returns the address in its usual type, which the services of a program that embeds the member expect.
 func (a trackedAddr) Socket() net.Addr { return a.Addr }

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/internal/base/hangup"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // relayed reports whether a proxy makes a call for its client, and will release the lock with a request.

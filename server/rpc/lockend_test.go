@@ -21,11 +21,10 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/connshare"
-	"github.com/coordd/coordd/internal/base/hangup"
-	"github.com/coordd/coordd/internal/base/memnet"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // holderLink is the connection of a client with locks, seen from both ends.
@@ -34,7 +33,7 @@ type holderLink struct {
 	*served
 	server *grpc.Server
 	conns  *Connections
-	table  *connshare.Table
+	table  *ConnTable
 	socket net.Conn // the member's end, below gRPC
 	client *grpc.ClientConn
 	cancel func()        // ends the streams
@@ -149,10 +148,10 @@ func TestWhoEndsALock(t *testing.T) {
 
 // linkHolder returns a member and a client of it. option may be nil.
 func linkHolder(t *testing.T, option grpc.ServerOption, pings bool) *holderLink {
-	var network memnet.Network
+	var network transport.MemoryNetwork
 	l := &holderLink{
 		Listener: must.Get(network.Listen("member:1"))(t), served: serve(t, choosesIDs),
-		table: connshare.New(100, 1000, zap.NewNop()), silent: make(chan struct{}),
+		table: NewConnTable(100, 1000, zap.NewNop()), silent: make(chan struct{}),
 	}
 	l.conns = l.TrackConnections(insecure.NewCredentials())
 	options := []grpc.ServerOption{grpc.Creds(l.conns)}

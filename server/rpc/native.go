@@ -6,7 +6,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/hangup"
+	"github.com/coordd/coordd/protocol/hangup"
 	"github.com/coordd/coordd/server/lock"
 )
 

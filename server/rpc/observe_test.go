@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
+	"github.com/coordd/coordd/protocol"
 )
 
 // incoming returns a context with metadata, as a handler receives it.

@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/headers"
-	"github.com/coordd/coordd/internal/base/idempotency"
-	"github.com/coordd/coordd/internal/tables/outcome"
+	"github.com/coordd/coordd/apply/outcome"
+	"github.com/coordd/coordd/protocol"
 )
 
 // maxKeyBytes is the maximum length of an idempotency key.
@@ -24,7 +24,7 @@ func identified(ctx context.Context) (context.Context, error) {
 	if _, ok := outcome.FromContext(ctx); ok { // a call of the service Calls
 		return ctx, nil
 	}
-	keys := idempotency.Received(ctx)
+	keys := protocol.DecodeIdempotencyKey(ctx)
 	if len(keys) == 0 {
 		return ctx, nil
 	}

@@ -25,7 +25,6 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/server"
-	"github.com/coordd/coordd/server/internal/request/methods"
 )
 
 // guardedMember is a real member with authentication. The user mine may read and write the keys below
@@ -431,7 +430,7 @@ func testPermissions(t *testing.T, m *guardedMember, cases ...permissionCase) {
 			if kv := "/" + services.KV_ServiceDesc.ServiceName + "/" + method.Name; service == services.Calls_ServiceDesc.ServiceName && tested[kv] {
 				name = kv // see idConn
 			}
-			if methods.Of(name).Need == 0 {
+			if methodOf(name).Need == 0 {
 				t.Errorf("%s has no row in package methods", name)
 			}
 			if !tested[name] {

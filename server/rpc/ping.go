@@ -5,9 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/coordd/coordd/internal/base/connshare"
-	"github.com/coordd/coordd/internal/base/h2frame"
-	"github.com/coordd/coordd/internal/base/hangup"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // pingConn is a server's HTTP/2 connection that can ping the client. The client's system
@@ -18,17 +16,17 @@ import (
 // reads. gRPC ignores them. Other connections get no pings.
 //
 // It writes GOAWAY frames in the same way, because gRPC can send those only to all clients of a server. So it is the
-// [connshare.Farewell] of its connection.
+// [Farewell] of its connection.
 type pingConn struct {
 	net.Conn
-	share    *connshare.Conn // may be nil
-	stream   atomic.Uint32   // the highest id of a stream that Read has passed to gRPC
-	received h2frame.Scanner // used by Read only
-	due      atomic.Bool     // a ping must be written after the current frame
-	away     atomic.Bool     // goAway was called
+	share    *SharedConn         // may be nil
+	stream   atomic.Uint32       // the highest id of a stream that Read has passed to gRPC
+	received hangup.FrameScanner // used by Read only
+	due      atomic.Bool         // a ping must be written after the current frame
+	away     atomic.Bool         // goAway was called
 
 	writing sync.Mutex // guards the fields up to left; held while something is written
-	sent    h2frame.Scanner
+	sent    hangup.FrameScanner
 	greeted bool // gRPC has begun to write its SETTINGS, which must be the first frame
 	left    bool // the GOAWAY frame is written
 
@@ -43,10 +41,10 @@ type pingConn struct {
 func newPingConn(c net.Conn) *pingConn {
 	p := &pingConn{
 		Conn:     c,
-		share:    connshare.Of(c),
-		received: h2frame.ForClient(),
+		share:    sharedConnOf(c),
+		received: hangup.ClientFrames(),
 	}
-	p.share.SetFarewell(p)
+	p.share.setFarewell(p)
 	return p
 }
 
@@ -86,7 +84,7 @@ func (c *pingConn) startPing() {
 // errors, because gRPC finds them too. The caller holds c.writing.
 func (c *pingConn) writePing() {
 	if c.sent.Between() && c.due.Swap(false) {
-		_, _ = c.Conn.Write([]byte(h2frame.Ping))
+		_, _ = c.Conn.Write([]byte(hangup.PingFrame))
 	}
 }
 
@@ -102,11 +100,11 @@ func (c *pingConn) writeGoAway() {
 		if ends, ok := c.Conn.(*hangup.Conn); ok {
 			write = ends.WriteHarmless
 		}
-		_, _ = write(h2frame.GoAway(h2frame.MaxStream)) // as in writePing
+		_, _ = write(hangup.GoAwayFrame(hangup.MaxStream)) // as in writePing
 	}
 }
 
-// Ask implements connshare.Farewell. It is goAway for a connection on which gRPC has nothing to write.
+// Ask implements Farewell. It is goAway for a connection on which gRPC has nothing to write.
 func (c *pingConn) Ask() {
 	c.goAway()
 	c.writing.Lock()
@@ -114,14 +112,14 @@ func (c *pingConn) Ask() {
 	c.writeGoAway()
 }
 
-// Last implements connshare.Farewell. A client that has not read the first GOAWAY in time may have sent more calls. It
+// Last implements Farewell. A client that has not read the first GOAWAY in time may have sent more calls. It
 // repeats those after the last stream that this frame names (RFC 9113, section 6.8).
 func (c *pingConn) Last() {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	if c.greeted && c.sent.Between() {
 		c.left = true
-		_, _ = c.Conn.Write(h2frame.GoAway(c.stream.Load())) // as in writePing
+		_, _ = c.Conn.Write(hangup.GoAwayFrame(c.stream.Load())) // as in writePing
 	}
 }
 
@@ -145,7 +143,7 @@ func (c *pingConn) Read(p []byte) (int, error) {
 	}
 	if last := c.received.LastStream(); last != c.stream.Load() {
 		if c.share.Leaving() { // gRPC may need some time to begin the call
-			c.share.Touch()
+			c.share.touch()
 		}
 		c.stream.Store(last)
 	}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/net/http2"
 	"pgregory.net/rapid"
 
-	"github.com/coordd/coordd/internal/base/h2frame"
+	"github.com/coordd/coordd/protocol/hangup"
 )
 
 // wire is a connection to a client that is part of the test.
@@ -45,14 +45,14 @@ func testPingsBetweenFrames(t *rapid.T) {
 	seen := 0 // length of what the client has read
 	respond := func() (pinged bool) {
 		text := w.out.String()
-		i := strings.Index(text[seen:], h2frame.Ping)
+		i := strings.Index(text[seen:], hangup.PingFrame)
 		if i < 0 {
 			return false
 		}
-		seen += i + len(h2frame.Ping)
+		seen += i + len(hangup.PingFrame)
 		_ = client.WriteData(1, false, make([]byte, rapid.IntRange(0, 20).Draw(t, "data before the response")))
 		_ = client.WritePing(true, [8]byte([]byte("another ")))
-		_ = client.WritePing(true, [8]byte([]byte(h2frame.Ping[9:])))
+		_ = client.WritePing(true, [8]byte([]byte(hangup.PingFrame[9:])))
 		p := make([]byte, rapid.IntRange(1, 100).Draw(t, "read"))
 		for w.in.Len() > 0 {
 			_, _ = c.Read(p)
@@ -71,7 +71,7 @@ func testPingsBetweenFrames(t *rapid.T) {
 			_, _ = c.Write(stream.Next(rapid.SampledFrom([]int{1, 8, 9, 10, 50000}).Draw(t, "write")))
 		}
 		for _, call := range calls {
-			if isClosed(call.response) && call.written > seen-len(h2frame.Ping) {
+			if isClosed(call.response) && call.written > seen-len(hangup.PingFrame) {
 				t.Fatal("a response to an earlier ping counts")
 			}
 		}
@@ -83,7 +83,7 @@ func testPingsBetweenFrames(t *rapid.T) {
 			t.Fatal("a ping without a result, although the client responds")
 		}
 	}
-	if rest := strings.ReplaceAll(w.out.String(), h2frame.Ping, ""); rest != string(sent) {
+	if rest := strings.ReplaceAll(w.out.String(), hangup.PingFrame, ""); rest != string(sent) {
 		t.Fatal("the frames of gRPC have changed")
 	}
 	r := http2.NewFramer(nil, &w.out)
@@ -135,7 +135,7 @@ func TestPingWithoutReader(t *testing.T) {
 	c := &pingConn{Conn: server}
 	for range 100 {
 		response := c.ping()
-		go func() { _, _ = client.Write([]byte(strings.Replace(h2frame.Ping, "\x06\x00", "\x06\x01", 1))) }()
+		go func() { _, _ = client.Write([]byte(strings.Replace(hangup.PingFrame, "\x06\x00", "\x06\x01", 1))) }()
 		for p := make([]byte, 100); !isClosed(response); {
 			if _, err := c.Read(p); err != nil {
 				t.Fatal(err)

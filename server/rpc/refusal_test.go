@@ -13,8 +13,8 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/server/health"
 )
 
 // quarantinedNode is a member that is quarantined when a test says so.

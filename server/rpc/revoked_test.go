@@ -18,7 +18,6 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server"
-	"github.com/coordd/coordd/server/audit"
 )
 
 // TestRevokedStreams checks that open streams deliver nothing that is newer than the loss of a right.
@@ -116,7 +115,7 @@ func TestAuditedUsers(t *testing.T) { plainAndBatched(t, testAuditedUsers) }
 
 func testAuditedUsers(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface) {
 	var out lines
-	m := serveGuarded(t, func(c *Config) { c.Audit = audit.New(audit.Options{Out: &out, Reads: 1, Writes: 1}) })
+	m := serveGuarded(t, func(c *Config) { c.Audit = NewAuditLog(AuditOptions{Out: &out, Reads: 1, Writes: 1}) })
 	kv, w := services.NewKVClient(via(m.conn)), services.NewWatchClient(m.conn)
 	for _, c := range []permissionCase{
 		unaryCase("", "", 0, kv.Put, &rpcpb.PutRequest{Key: []byte("mine/k")}),

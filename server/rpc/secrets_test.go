@@ -20,16 +20,15 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // TestSecrets checks that a user can neither learn anything of the keys that it may not read, nor change
 // those that it may not write. Two members have the same keys for the user mine, and different ones
 // otherwise. The user sends the same random requests to both, and must get the same responses.
 func TestSecrets(t *testing.T) {
-	testlong.Skip(t)
-	r := &randomCalls{Rand: rand.New(rand.NewPCG(testseed.Or(t, 0), 0))}
+	testenv.SkipLong(t)
+	r := &randomCalls{Rand: rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))}
 	a, b := newSpied(t, "a"), newSpied(t, "b")
 	refused := 0
 	for i := range 3000 {

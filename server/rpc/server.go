@@ -22,11 +22,9 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/trace"
-	"github.com/coordd/coordd/server/audit"
-	"github.com/coordd/coordd/server/internal/observe/activity"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/server/lock"
 	"github.com/coordd/coordd/watch"
 )
@@ -77,7 +75,7 @@ type Config struct {
 	Registerer       prometheus.Registerer // registry for the metrics; nil = a private one
 	ExtensiveMetrics bool                  // also measure the duration of calls
 	Logger           *zap.Logger           // nil = none
-	Audit            *audit.Log            // nil = none
+	Audit            *AuditLog             // nil = none
 	Trace            trace.Start           // nil = none
 }
 
@@ -215,7 +213,7 @@ func newHandlers(cfg *Config, n Node, m *metrics, limits *clients) *handlers {
 		cutoff:   &cutoff{follow: n.FollowHealth, limits: limits, electionTimeout: cfg.ElectionTimeout},
 		detour:   &detour{follow: n.FollowHealth},
 		calls:    new(sync.Pool),
-		activity: new(activity.Recorder),
+		activity: new(activityRecorder),
 	}
 }
 

@@ -18,9 +18,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/base/protocol"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/observe/activity"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -50,8 +49,8 @@ type WatchOptions struct {
 type WatchService struct {
 	services.UnimplementedWatchServer
 	o        WatchOptions
-	activity *activity.Recorder // may be nil
-	answers  *budget.Budget     // memory for the events that HTTP clients catch up on
+	activity *activityRecorder // may be nil
+	answers  *budget.Budget    // memory for the events that HTTP clients catch up on
 	// httpQueue is the size of the queue of an HTTP client, in bytes; 0 = that of the hub.
 	httpQueue int
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
-	"github.com/coordd/coordd/server/internal/observe/activity"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -26,7 +25,7 @@ type watchSender struct {
 	stream   services.Watch_WatchServer
 	header   func(revision int64) *rpcpb.ResponseHeader
 	onSend   func(events int, progress bool, took time.Duration)
-	activity *activity.Recorder // may be nil
+	activity *activityRecorder // may be nil
 	// answers is the budget of a metered stream, and nil for others. delivery follows its current responses.
 	answers  *budget.Budget
 	delivery *delivery

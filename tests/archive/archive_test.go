@@ -13,8 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -38,7 +37,7 @@ func list(t *testing.T, url string) (l listing) {
 }
 
 func TestAutoRestore(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "archive")
 	identity, recipient := newIdentity(t)
@@ -105,7 +104,7 @@ func TestLoneFounderOfAGrownCluster(t *testing.T) {
 }
 
 func TestEmptyStartByMistake(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := cluster.New(t, 1, "--backup-url", dir)
@@ -185,7 +184,7 @@ func TestRestoreThreeMembers(t *testing.T) {
 	refused(t, "use `coordd rebuild`", "backup", "restore", dir)
 	if !testing.Short() {
 		run(t, nil, append([]string{"backup", "restore", dir, "--to-snapshot", file, "--for-etcd", "3.6"}, selection...)...)
-		if r := cluster.RunCommand(t, waitTimeout, testprog.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", t.TempDir()); r.Code != 0 {
+		if r := cluster.RunCommand(t, waitTimeout, testenv.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", t.TempDir()); r.Code != 0 {
 			t.Errorf("etcdutl: %s", r.Stderr)
 		}
 	}
@@ -260,7 +259,7 @@ func TestDamagedObject(t *testing.T) {
 }
 
 func TestEarlierSnapshotReplacesADamagedOne(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	identity, recipient := newIdentity(t)
@@ -283,7 +282,7 @@ func TestEarlierSnapshotReplacesADamagedOne(t *testing.T) {
 }
 
 func TestBucketDown(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	b := newBucket(t)
 	c := cluster.New(t, 3, "--backup-url", b.url, "--auto-compaction-mode", "revision", "--auto-compaction-retention", "1000")

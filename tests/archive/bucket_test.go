@@ -10,14 +10,14 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/backup/archive/remote"
+	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/archive/remote"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestLockedBucketWithBreakingDownloads(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	b, ctx := newBucket(t), limited(t)
 	must.OK(t, b.admin.MakeBucket(ctx, "locked", minio.MakeBucketOptions{ObjectLocking: true}))
@@ -49,7 +49,7 @@ func TestLockedBucketWithBreakingDownloads(t *testing.T) {
 
 // SeaweedFS ends an ordinary listing at 1,002 names, if some of them are delete markers.
 func TestVersionedBucketListsPastDeleteMarkers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	b, ctx := newBucket(t), limited(t)
 	must.OK(t, b.admin.EnableVersioning(ctx, "backups"))

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -134,7 +134,7 @@ func TestCopyOnRetiredMachine(t *testing.T) {
 // Production was restored from a snapshot, so its archive lacks the source of the copy. The copy runs on a machine that
 // production has retired since, and has production's --backup-url.
 func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	earlier := cluster.New(t, 1)
 	cluster.Eventually(t, waitTimeout, func() error {
@@ -172,7 +172,7 @@ func TestCopyLeavesArchiveOfRestoredProduction(t *testing.T) {
 
 // The settings of the second member list production.
 func TestJoinerKnowsThatItIsACopy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, flag := range []string{"--join", "--initial-cluster"} {
 		t.Run(flag, func(t *testing.T) {
@@ -204,7 +204,7 @@ func TestJoinerKnowsThatItIsACopy(t *testing.T) {
 
 // Production has stopped. A wiped machine of it finds only the copy in its --join.
 func TestCopyAdmitsItsSourceOnlyByForce(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)
@@ -223,7 +223,7 @@ func TestCopyAdmitsItsSourceOnlyByForce(t *testing.T) {
 
 // Staging begins empty. Before its second refresh, production is restored.
 func TestRefreshByRebuild(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	theirs, ours := t.TempDir(), t.TempDir()
 	production := cluster.New(t, 1, "--backup-url", theirs)
@@ -271,7 +271,7 @@ func TestRefreshByRebuild(t *testing.T) {
 
 // All voters are restored at once: from a snapshot, from the archive, and from a snapshot of staging itself.
 func TestRefreshByRestore(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	theirs, ours := t.TempDir(), t.TempDir()
 	production := cluster.New(t, 1, "--backup-url", theirs)
@@ -303,7 +303,7 @@ func TestRefreshByRestore(t *testing.T) {
 
 // The operator has run the command on the machine of production.
 func TestCopyIsUndone(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := cluster.New(t, 1)
 	m := c.Members[0]
@@ -325,7 +325,7 @@ func TestCopyIsUndone(t *testing.T) {
 }
 
 func TestCopyOfAnEarlierClusterWarnsOnItsSuccessor(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)
@@ -342,7 +342,7 @@ func TestCopyOfAnEarlierClusterWarnsOnItsSuccessor(t *testing.T) {
 
 // A failed restore with the flag leaves its record, which must not make a copy of the next one.
 func TestRestoreAfterInterruptedCopy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	production := cluster.New(t, 1)
 	snapshot := snapshotOf(t, production, "v")

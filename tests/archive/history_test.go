@@ -18,8 +18,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -152,7 +151,7 @@ func live(t *testing.T, c *cluster.Cluster, rng *rand.Rand) (states []state) {
 }
 
 func TestRandomHistory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	t.Run("directory", func(t *testing.T) {
 		t.Parallel()
@@ -171,7 +170,7 @@ func TestRandomHistory(t *testing.T) {
 }
 
 func randomHistory(t *testing.T, url string, writing, reading []string) {
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 1))
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 1))
 	c := joined(t, append(writing, "--backup-url", url, "--bcrypt-cost", "4", "--snapshot-count", "10")...)
 	c.Start(t)
 	states := live(t, c, rng)

@@ -22,7 +22,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -194,7 +194,7 @@ func newBucket(t *testing.T) *bucket {
 	if testing.Short() {
 		t.Skip("needs SeaweedFS; make interop runs it")
 	}
-	weed, dir, ports := testprog.SeaweedFS(t), t.TempDir(), seaweedPorts(t, 8)
+	weed, dir, ports := testenv.SeaweedFS(t), t.TempDir(), seaweedPorts(t, 8)
 	must.OK(t, os.WriteFile(filepath.Join(dir, "s3.json"), fmt.Appendf(nil,
 		`{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]}]}`, accessKey, secretKey), 0o600))
 	cmd := exec.Command(weed, "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3", "-s3.config=s3.json",

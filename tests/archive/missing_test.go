@@ -9,9 +9,9 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -107,7 +107,7 @@ func stoppedWithReplica(t *testing.T) (c *cluster.Cluster, voters []*cluster.Mem
 
 // The cluster was rebuilt on a read replica, and another cluster gets the addresses of the old voters.
 func TestStrangersAtFormerAddresses(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	_, voters, r1 := stoppedWithReplica(t)
 	wipe(t, voters...)
@@ -169,7 +169,7 @@ func rebuildWithAuth(t *testing.T, rebuilt *cluster.Member, others []*cluster.Me
 }
 
 func TestAllVotersJoinARebuiltReplica(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c, voters, r1 := stoppedWithReplica(t)
 	c.Start(t)
@@ -178,7 +178,7 @@ func TestAllVotersJoinARebuiltReplica(t *testing.T) {
 
 // All members keep the --join and --expect of the first start.
 func TestRebuildIgnoresOutdatedExpect(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Run("grown", func(t *testing.T) {
 		t.Parallel()
 		c := joined(t, "--bcrypt-cost", "4")
@@ -206,7 +206,7 @@ func TestRebuildIgnoresOutdatedExpect(t *testing.T) {
 // With authentication and without certificates, a read replica is announced and joins during a rebuild. That removes
 // the announced id, which must not count as a voter that has joined.
 func TestOnlyVotersFinishARebuild(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t, "--bcrypt-cost", "4")
 	c.Start(t)
@@ -239,7 +239,7 @@ func TestOnlyVotersFinishARebuild(t *testing.T) {
 
 // --force-new-cluster keeps the cluster's id, with which an old voter answers until it is quarantined.
 func TestCallsOutlastAnOldVoter(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c, voters, r1 := stoppedWithReplica(t)
 	r1.Use(cluster.Program(t), "--force-new-cluster", "--join", voters[0].PeerURL)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -51,7 +51,7 @@ func moveLeader(t *testing.T, c *cluster.Cluster, to *cluster.Member) {
 }
 
 func TestOneMachineLacksTheVolume(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	identity, recipient := newIdentity(t)
@@ -114,7 +114,7 @@ func TestNewLeaderLeavesNoGap(t *testing.T) {
 
 // The replica has joined while the store was down, so the archive does not name it.
 func TestReplicaSurvives(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c, paths := mounted(t, dir, "--backup-restore")
@@ -149,7 +149,7 @@ func TestStagingWithTheFlagsOfProduction(t *testing.T) {
 }
 
 func TestWrongSettingStopsOnlyAFirstStart(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	_, recipient := newIdentity(t)
@@ -180,7 +180,7 @@ func TestWrongSettingStopsOnlyAFirstStart(t *testing.T) {
 }
 
 func TestCopyUnderWay(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := cluster.New(t, 1, "--backup-url", dir, "--backup-restore")

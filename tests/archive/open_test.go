@@ -17,7 +17,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -72,7 +72,7 @@ func fingerprints(t *testing.T, dirs ...string) map[string]string {
 }
 
 func TestOpenArchive(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	t.Run("directory", func(t *testing.T) { openEncrypted(t, t.TempDir()) })
 	t.Run("bucket", func(t *testing.T) { openEncrypted(t, newBucket(t).url) })
@@ -105,7 +105,7 @@ func openEncrypted(t *testing.T, url string) {
 
 // The member has passwords and a separate WAL, and is killed before its last writes are in its data file.
 func TestOpenFilesOfMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	wal := filepath.Join(t.TempDir(), "wal")
 	file := filepath.Join(t.TempDir(), "snapshot.db")
@@ -160,7 +160,7 @@ func serveCopy(t *testing.T, source string) (c *exec.Cmd, opened openedCopy) {
 }
 
 func TestOpenCopyIsFrozenAndPrivate(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	m := cluster.New(t, 1).Members[0]
 	lease := strings.Fields(askMember(t, m, "lease grant 600"))[1]
@@ -209,7 +209,7 @@ func TestOpenCopyIsFrozenAndPrivate(t *testing.T) {
 }
 
 func TestOpenNamesMistakes(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	m := cluster.New(t, 1).Members[0]
 	file := filepath.Join(t.TempDir(), "snapshot.db")

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -75,7 +75,7 @@ func TestOverruleRecordsTheChoice(t *testing.T) {
 }
 
 func TestOverruleWhileTheArchiveIsDown(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "archive")
 	must.OK(t, os.Mkdir(dir, 0o700))
@@ -95,7 +95,7 @@ func TestOverruleWhileTheArchiveIsDown(t *testing.T) {
 
 // One old disk is back beside a restored cluster that serves. A restore must keep the writes of that cluster.
 func TestOverruleWhileTheSuccessorServes(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := cluster.New(t, 3, "--backup-url", dir)
@@ -122,7 +122,7 @@ func TestOverruleWhileTheSuccessorServes(t *testing.T) {
 
 // A member without a quorum records no choice, even if the other cluster is down.
 func TestOverruleWithoutAQuorum(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c, _ := afterDrill(t, 3, dir)

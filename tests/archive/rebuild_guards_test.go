@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -56,7 +56,7 @@ func TestRebuildOfSecureMemberWithoutKeys(t *testing.T) {
 }
 
 func TestRebuildNamesLostRevocations(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "backup.db")
 	m, do := memberWithSecret(t)
@@ -79,7 +79,7 @@ func TestRebuildNamesLostRevocations(t *testing.T) {
 }
 
 func TestRebuildWithAlarmCorrupt(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := cluster.New(t, 3)
 	right, wrong := c.Members[0], c.Members[1]
@@ -110,7 +110,7 @@ func TestRebuildWithAlarmCorrupt(t *testing.T) {
 }
 
 func TestRebuildFromCompressedSnapshotOfOtherMachines(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	source := cluster.New(t, 1)
 	file := snapshotOf(t, source, "saved")
@@ -133,7 +133,7 @@ func TestRebuildFromCompressedSnapshotOfOtherMachines(t *testing.T) {
 
 // Neither rebuild needs --force or a choice, although the newest snapshot is one of the first cluster.
 func TestRebuildAfterRebuild(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t, "--backup-url", t.TempDir())
 	c.Start(t)

@@ -11,10 +11,10 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -123,7 +123,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 }
 
 func TestVotersRejoinAfterASecondRebuild(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)
@@ -146,7 +146,7 @@ func TestVotersRejoinAfterASecondRebuild(t *testing.T) {
 }
 
 func TestRebuildFromEncryptedArchive(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for name, url := range map[string]func(*testing.T) string{
 		"directory": (*testing.T).TempDir,
@@ -234,7 +234,7 @@ func TestRebuildToPointInTimeAndUndo(t *testing.T) {
 }
 
 func TestRebuildFromDamagedMembers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	const value = "a value that the disk changes"
 	c := joined(t)
@@ -262,7 +262,7 @@ func TestRebuildFromDamagedMembers(t *testing.T) {
 
 // The voters do not have the address of the read replica in their settings.
 func TestRebuildOnReadReplica(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)
@@ -293,7 +293,7 @@ func TestRebuildOnReadReplica(t *testing.T) {
 }
 
 func TestRebuildSecureClusterFromSnapshot(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	run(t, nil, "secret", "new", secret)

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -55,7 +55,7 @@ func TestRefreshOfStaging(t *testing.T) {
 }
 
 func TestCopiesSideBySide(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir, production := t.TempDir(), cluster.New(t, 1)
 	snapshot := snapshotOf(t, production, "v")

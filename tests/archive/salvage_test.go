@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
 // The last write is only in the WALs of two members with damaged data files.
 func TestRebuildKeepsWALOfDamagedMembers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	const value = "a value that only the WAL has"
 	for _, base := range []string{"directory", "snapshot", "archive", "archive with a successor"} {
@@ -102,7 +102,7 @@ func TestRebuildKeepsWALWithoutDataDirectory(t *testing.T) {
 
 // Wiped members have started without the volume of their archive, and a client has written to the empty cluster.
 func TestRebuildAfterEmptyStart(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := cluster.New(t, 1, "--backup-url", dir)
@@ -126,7 +126,7 @@ func TestRebuildAfterEmptyStart(t *testing.T) {
 
 // The operator starts the members of the unwanted cluster without rejoin, and then follows the advice.
 func TestRejoinWasForgotten(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t)
 	snapshot := filepath.Join(t.TempDir(), "backup.db")
@@ -159,7 +159,7 @@ func TestRejoinWasForgotten(t *testing.T) {
 
 // The kept files have nothing to copy back if the rebuild has taken them, even if it has given up other writes.
 func TestRebuildAdvisesNoCopyFromItsSource(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := cluster.New(t, 1)
 	m := c.Members[0]

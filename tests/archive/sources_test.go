@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -24,7 +24,7 @@ func packed(t *testing.T, dir string) string {
 
 // The last write is only in the WAL within the file.
 func TestTarFileIsTheDirectoryOfItsMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := cluster.New(t, 1, "--backend-batch-interval", "1h")
 	m := c.Members[0]
@@ -87,7 +87,7 @@ func TestRebuildFromSnapshotsAfterEachLoss(t *testing.T) {
 
 // The machine has missed a rebuild, whose cluster has left only its archive.
 func TestStaleDirectoryBesideTheArchiveOfItsSuccessor(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := cluster.New(t, 1, "--backup-url", t.TempDir())
 	m := c.Members[0]
@@ -119,7 +119,7 @@ func TestStaleDirectoryBesideTheArchiveOfItsSuccessor(t *testing.T) {
 
 // The member has saved snapshots of its empty cluster since its disk was wiped.
 func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	backups := t.TempDir()
 	c := cluster.New(t, 1, "--backup-dir", backups, "--backup-interval", "1s")
@@ -147,7 +147,7 @@ func TestRebuildOffersTheSnapshotFromBeforeAWipe(t *testing.T) {
 
 // The survivor is older than the archive, which an empty cluster has continued since.
 func TestTimelineBehindAnEmptyStartIsASource(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := cluster.New(t, 1, "--backup-url", dir)

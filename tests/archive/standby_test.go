@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
 // The read replica at a standby site has the only copy of the data. The wiped voters restart automatically after the
 // rebuild, and their settings lack its address.
 func TestStandbySiteWithoutBackups(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	c := joined(t)
 	c.Start(t)

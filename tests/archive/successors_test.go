@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -42,7 +42,7 @@ func TestLateDisksWait(t *testing.T) {
 
 // A drill in a network of its own has the address and the archive of production.
 func TestDrillAtTheSameAddress(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := cluster.New(t, 1, "--backup-url", dir)

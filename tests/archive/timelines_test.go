@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -102,7 +102,7 @@ func TestOldMachineReturns(t *testing.T) {
 
 // The archive begins after the last entry of the copy, so its listing shows only a gap.
 func TestCopyFromBeforeTheArchive(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := cluster.New(t, 1)

@@ -17,7 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -202,7 +202,7 @@ type pair struct {
 }
 
 func newModel(t *testing.T) *model {
-	return &model{rand.New(rand.NewPCG(testseed.Or(t, 0), 0)), map[string]pair{}}
+	return &model{rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0)), map[string]pair{}}
 }
 
 // change makes random puts and deletions, with a compaction in the middle. Values have up to 128 KiB.

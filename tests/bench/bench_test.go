@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	testcluster "github.com/coordd/coordd/tests/cluster"
 )
 
@@ -96,7 +96,7 @@ func TestRatesAndPage(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t)+":coordd", "-workloads", "trickle,restart,failover,kills", "-kills", "1")
 	must.OK(t, err)
 	trickle, restart, failover, kills := results[0].Figures, results[1].Figures, results[2].Figures, results[3].Figures
@@ -109,7 +109,7 @@ func TestFaults(t *testing.T) {
 }
 
 func TestSustainedCountsLateCompactions(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	// No compaction ends within a nanosecond.
 	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t)+":coordd", "-members", "1",
 		"-workloads", "sustained", "-time", "3ns", "-compact", "1ns")

@@ -17,12 +17,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	testcluster "github.com/coordd/coordd/tests/cluster"
 )
 
 func TestKubeRates(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t), "-members", "1", "-time", "200ms",
 		"-workloads", "kube,kube-max,kube-busy,kube-light", "-nodes", "20", "-max-nodes", "24", "-prev-kv")
@@ -43,7 +43,7 @@ func TestKubeRates(t *testing.T) {
 }
 
 func TestKubeSteps(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	steps := map[string]string{"kube-join": "02 replacement: time, s", "kube-day": "07 catch-up: time, s"}
 	for name, figure := range steps {
 		t.Run(name, func(t *testing.T) {

@@ -22,8 +22,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/secret/credfiles"
+	"github.com/coordd/coordd/secret"
 	"github.com/coordd/coordd/tests/bench/internal/host"
 )
 
@@ -72,7 +71,7 @@ func issueCredentials(ctx context.Context, t *trial) error {
 		"--secret-file", filepath.Join(t.top, secretFile), "--dial-timeout=1m", "--command-timeout=1m"); err != nil {
 		return err
 	}
-	folder, err := credfiles.Read(dir)
+	folder, err := secret.ReadFile(dir)
 	if err == nil {
 		t.appTLS, err = folder.TLS()
 	}

@@ -10,13 +10,13 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
 // TestConsoleOverNetworks uses the console and a WebSocket in Chromium with TLS, and through examples/proxies.
 func TestConsoleOverNetworks(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	browser, ca := startChromium(t), testcert.New(t)
 	pair := ca.Issue(t.TempDir(), "store", "store.test")

@@ -8,13 +8,13 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
 // TestConsole uses all pages and actions of the console in Chromium. The files console_*_test.go contain its parts.
 func TestConsole(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	browser := startChromium(t)
 	s := newStore(t, cluster.New(t, 1, "--unsafe-no-fsync"))

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -54,7 +54,7 @@ func newControlPlane(t *testing.T) *controlPlane {
 func newControlPlaneOf(t *testing.T, ca *testcert.Authority, user string) *controlPlane {
 	ports := cluster.FreePorts(t, 4)
 	p := &controlPlane{
-		t: t, apiserver: testprog.Kubernetes(t, "kube-apiserver"), controllers: testprog.Kubernetes(t, "kube-controller-manager"),
+		t: t, apiserver: testenv.Kubernetes(t, "kube-apiserver"), controllers: testenv.Kubernetes(t, "kube-controller-manager"),
 		ca: ca.File, server: ca.Issue(t.TempDir(), "server", "127.0.0.1"), client: ca.Issue(t.TempDir(), user),
 		port: ports[0], url: fmt.Sprintf("https://127.0.0.1:%d", ports[0]), token: rand.Text(),
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -168,7 +168,7 @@ func TestCredentialsForAMemberWithItsOwnCertificate(t *testing.T) {
 }
 
 func TestCredentialsWorkWithOtherPrograms(t *testing.T) {
-	etcdctl, curl := testprog.Etcd(t, "3.6", "etcdctl"), program(t, "curl", "curl")
+	etcdctl, curl := testenv.Etcd(t, "3.6", "etcdctl"), program(t, "curl", "curl")
 	o := newOperator(t, 1)
 	const files = " --cacert shop/ca.pem --cert shop/cert.pem --key shop/key.pem "
 	etcdctl += files + "--endpoints https://$AT --dial-timeout 1m --command-timeout 1m "

@@ -16,7 +16,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // lockExample is a program that waits for the lock in its last argument. While it holds the lock, it writes
@@ -96,7 +96,7 @@ func holdInGo(example, name string) error {
 		return err
 	}
 	work := func(ctx context.Context, holds client.Cmp, token int64) error {
-		for backoff.Sleep(ctx, time.Second) == nil {
+		for clock.Sleep(ctx, time.Second) == nil {
 			if err := step(ctx, holds, token); err != nil {
 				log.Print(err) // only the end of ctx may stop this holder
 			}

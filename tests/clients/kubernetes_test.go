@@ -14,8 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -32,8 +31,8 @@ const (
 
 // TestKubernetes moves a running control plane from etcd to coordd, through failures, and back to etcd.
 func TestKubernetes(t *testing.T) {
-	testlong.Skip(t)
-	etcd, etcdutl := testprog.Etcd(t, "3.6", "etcd"), testprog.Etcd(t, "3.6", "etcdutl")
+	testenv.SkipLong(t)
+	etcd, etcdutl := testenv.Etcd(t, "3.6", "etcd"), testenv.Etcd(t, "3.6", "etcdutl")
 	p := newControlPlane(t)
 	begin := time.Now()
 	step := func(name string) { t.Logf("%5.1f s: %s", time.Since(begin).Seconds(), name) }

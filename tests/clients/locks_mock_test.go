@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // mockMember returns the URL of a server that grants every lock. It calls answer first, which reports whether it has
@@ -63,7 +63,7 @@ for _ in range(2):
 
 // TestPortableLockExamples runs all its subtests at once, regardless of -parallel, because they mostly wait.
 func TestPortableLockExamples(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	var running sync.WaitGroup
 	for name, test := range map[string]func(*testing.T){

@@ -21,7 +21,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -175,7 +175,7 @@ const farVariable = "COORDD_TEST_FAR_CLIENTS"
 // TestPatroniStoreAtSlowMember is TestPatroniStore for --refuse-when-slow. A slow member serves its own machine, so the
 // test runs in a network namespace in which all connections come from an address that no interface has.
 func TestPatroniStoreAtSlowMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	needPatroni(t)
 	ip := program(t, "ip", "iproute2")

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -19,7 +19,7 @@ import (
 // TestPatroni runs three PostgreSQL servers with the configuration of examples/patroni/README.md. There must
 // never be two primaries, and no row may be lost that a replica has.
 func TestPatroni(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	program(t, "patroni", "patroni")
 	binaries := postgresBinaries(t)

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -90,7 +90,7 @@ func TestCampaign(t *testing.T) {
 	}
 	// The self-checks read all rows at each start, so they would find damage that a member in production overlooks.
 	cluster.WithoutSelfChecks(t)
-	seed, began := testseed.Or(t, *seedFlag), time.Now()
+	seed, began := testenv.SeedOr(t, *seedFlag), time.Now()
 	end := *firstFlag + cmp.Or(*faultsFlag, shortFaults)
 	inTime := func() bool { return *faultsFlag > 0 || time.Since(began) < shortTime }
 	results := &table{counts: map[string]map[string]int{}}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -135,7 +135,7 @@ func TestLogLinesAndRemoval(t *testing.T) {
 
 // TestMemoryLimit measures what the kernel could not take back from a member in a cgroup.
 func TestMemoryLimit(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const limit = 200_000_000
 	c := cluster.New(t, 3, "--max-memory-bytes", fmt.Sprint(limit))
 	ctx, etcd := limited(t), c.Etcd(t, 0)

@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -106,7 +106,7 @@ func use(t *testing.T, c *cluster.Cluster, url string, config *tls.Config) {
 
 func TestNginx(t *testing.T) {
 	t.Parallel()
-	nginx, c, ca, dir := testprog.Debian(t, "nginx", "nginx"), cluster.New(t, 3), testcert.New(t), t.TempDir()
+	nginx, c, ca, dir := testenv.Debian(t, "nginx", "nginx"), cluster.New(t, 3), testcert.New(t), t.TempDir()
 	pair, address := ca.Issue(dir, "proxy", "127.0.0.1"), fmt.Sprint("127.0.0.1:", cluster.FreePorts(t, 1)[0])
 	included := example(t, "nginx.conf", c, "listen 2379", "listen "+address,
 		"/etc/coordd/proxy.crt", pair.CertFile, "/etc/coordd/proxy.key", pair.KeyFile, "/etc/coordd/ca.crt", ca.File)
@@ -129,7 +129,7 @@ func clientTLS(t *testing.T, ca *testcert.Authority, certFile, keyFile string) *
 
 func TestHAProxyInModeHTTP(t *testing.T) {
 	t.Parallel()
-	haproxy, c, ca, dir := testprog.Debian(t, "haproxy", "haproxy"), cluster.New(t, 3), testcert.New(t), t.TempDir()
+	haproxy, c, ca, dir := testenv.Debian(t, "haproxy", "haproxy"), cluster.New(t, 3), testcert.New(t), t.TempDir()
 	pair, address := ca.Issue(dir, "proxy", "127.0.0.1"), fmt.Sprint("127.0.0.1:", cluster.FreePorts(t, 1)[0])
 	both := append(must.Get(os.ReadFile(pair.CertFile))(t), must.Get(os.ReadFile(pair.KeyFile))(t)...)
 	must.OK(t, os.WriteFile(dir+"/proxy.pem", both, 0o600))
@@ -157,7 +157,7 @@ func TestHTTPOverHTTP2IsRefused(t *testing.T) {
 
 func TestHAProxy(t *testing.T) {
 	t.Parallel()
-	haproxy, c, address := testprog.Debian(t, "haproxy", "haproxy"), cluster.New(t, 3), fmt.Sprint("127.0.0.1:", cluster.FreePorts(t, 1)[0])
+	haproxy, c, address := testenv.Debian(t, "haproxy", "haproxy"), cluster.New(t, 3), fmt.Sprint("127.0.0.1:", cluster.FreePorts(t, 1)[0])
 	launch(t, haproxy, "-db", "-f", example(t, "haproxy.cfg", c, "bind :2379", "bind "+address, " port 2381", ""))
 	use(t, c, "http://"+address, nil)
 }

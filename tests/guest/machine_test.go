@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/internal/lastrelease"
 )
@@ -70,7 +70,7 @@ func files(t *testing.T) string {
 		fi
 		cp examples/compose/*.yaml "$5" "$6" "$7" "$1"
 		mke2fs -q -t ext4 -d "$1" "$4" 1G`,
-		dir, lastrelease.Commit, t.TempDir(), disk, testprog.Kubernetes(t, "kubeadm"), testprog.Kubernetes(t, "kubelet"), testprog.Etcd(t, "3.6", "etcd"))
+		dir, lastrelease.Commit, t.TempDir(), disk, testenv.Kubernetes(t, "kubeadm"), testenv.Kubernetes(t, "kubelet"), testenv.Etcd(t, "3.6", "etcd"))
 	return disk
 }
 
@@ -79,8 +79,8 @@ func boot(t *testing.T) *machine {
 	if !*enabled {
 		t.Skip("needs a virtual machine: make test-guest")
 	}
-	qemu := testprog.Debian(t, "qemu-system-x86_64", "qemu-system-x86")
-	cache := filepath.Join(testprog.Etcd(t, "3.6", "etcd"), "../../../guest")
+	qemu := testenv.Debian(t, "qemu-system-x86_64", "qemu-system-x86")
+	cache := filepath.Join(testenv.Etcd(t, "3.6", "etcd"), "../../../guest")
 	onHost(t, `[ "$1/disk" -nt tests/guest/root.sh ] || bash tests/guest/root.sh "$1"`, cache)
 	socket, console := filepath.Join(t.TempDir(), "port"), filepath.Join(t.TempDir(), "console")
 	cmd := exec.Command(qemu, "-accel", accelerator, "-cpu", "max", "-smp", "2", "-m", "3072", "-nic", "none", "-nodefaults", "-display", "none",

@@ -19,8 +19,8 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
-	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -34,7 +34,7 @@ type kubernetes struct {
 }
 
 func startKubernetes(t *testing.T) *kubernetes {
-	apiserver, controllers := testprog.Kubernetes(t, "kube-apiserver"), testprog.Kubernetes(t, "kube-controller-manager")
+	apiserver, controllers := testenv.Kubernetes(t, "kube-apiserver"), testenv.Kubernetes(t, "kube-controller-manager")
 	dir, ca, port := t.TempDir(), testcert.New(t), testport.Reserve(t, 1)
 	pair, tokens := ca.Issue(dir, "apiserver", "127.0.0.1"), filepath.Join(dir, "tokens")
 	roots := x509.NewCertPool()

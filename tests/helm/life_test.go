@@ -11,8 +11,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -20,8 +19,8 @@ const upgrade = "helm upgrade store examples/helm/coordd --reuse-values "
 
 // TestOnKubernetes runs each story in a namespace of its own. They mostly wait, so all run at the same time.
 func TestOnKubernetes(t *testing.T) {
-	testlong.Skip(t)
-	testprog.Helm(t)
+	testenv.SkipLong(t)
+	testenv.Helm(t)
 	// A member recognizes a container by the name of its parent, and doctor then gives the steps for containers.
 	write(t, "/proc/self/comm", "containerd-shim")
 	k := startKubernetes(t)

@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v2"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -39,7 +39,7 @@ func TestMain(m *testing.M) { cluster.Main(m) }
 
 // helm runs that program without a connection to Kubernetes.
 func helm(t *testing.T, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(t.Context(), testprog.Helm(t), args...)
+	cmd := exec.CommandContext(t.Context(), testenv.Helm(t), args...)
 	cmd.Env = []string{"HOME=" + t.TempDir()}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -369,7 +369,7 @@ func TestAlerts(t *testing.T) {
 	if !strings.HasPrefix(job, "coordd") {
 		t.Errorf("the rules ignore the job %q", job)
 	}
-	promtool := testprog.Debian(t, "promtool", "prometheus")
+	promtool := testenv.Debian(t, "promtool", "prometheus")
 	dir := t.TempDir()
 	own, err := yaml.Marshal(at(objects["PrometheusRule/store"], "spec"))
 	must.OK(t, err)

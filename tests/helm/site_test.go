@@ -19,8 +19,8 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testport"
-	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -123,7 +123,7 @@ func (s *site) shell(line string) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "exec "+line)
 	cmd.Dir, cmd.SysProcAttr = s.home, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	cmd.Env = []string{"PATH=" + filepath.Dir(testprog.Helm(s.t)), "HOME=" + s.home, "KUBECONFIG=" + s.kubeconfig, "HELM_NAMESPACE=" + s.namespace}
+	cmd.Env = []string{"PATH=" + filepath.Dir(testenv.Helm(s.t)), "HOME=" + s.home, "KUBECONFIG=" + s.kubeconfig, "HELM_NAMESPACE=" + s.namespace}
 	var out []byte
 	var err error
 	var wg sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -131,12 +131,12 @@ func installEtcd(s *site, sh shape) *release {
 	r := &release{site: s, shape: sh, scheme: "http://", env: []string{
 		"PATH=" + bin + ":/usr/bin:/bin", "HOME=" + s.home, "KUBECONFIG=" + s.home + "/kubeconfig", "ETCDCTL_COMMAND_TIMEOUT=20s", "ETCDCTL_DIAL_TIMEOUT=20s",
 	}}
-	s.images.Store("example/etcd:"+sh.etcd, testprog.Etcd(t, sh.etcd, "etcd"))
-	s.images.Store("busybox:1.37", testprog.Debian(t, "sleep", "coreutils"))
+	s.images.Store("example/etcd:"+sh.etcd, testenv.Etcd(t, sh.etcd, "etcd"))
+	s.images.Store("busybox:1.37", testenv.Debian(t, "sleep", "coreutils"))
 	must.OK(t, errors.Join(
-		os.WriteFile(bin+"/kubectl", fmt.Appendf(nil, kubectlScript, testprog.Kubernetes(t, "kubectl"), s.dir), 0o700),
-		os.Symlink(testprog.Helm(t), bin+"/helm"), os.Symlink(s.program, bin+"/coordd"),
-		os.Symlink(testprog.Etcd(t, sh.etcd, "etcdutl"), bin+"/etcdutl"), os.CopyFS(s.home+"/chart", os.DirFS("testdata/etcd"))))
+		os.WriteFile(bin+"/kubectl", fmt.Appendf(nil, kubectlScript, testenv.Kubernetes(t, "kubectl"), s.dir), 0o700),
+		os.Symlink(testenv.Helm(t), bin+"/helm"), os.Symlink(s.program, bin+"/coordd"),
+		os.Symlink(testenv.Etcd(t, sh.etcd, "etcdutl"), bin+"/etcdutl"), os.CopyFS(s.home+"/chart", os.DirFS("testdata/etcd"))))
 	write(t, s.home+"/kubeconfig", string(read(t, s.kubeconfig)))
 	write(t, s.home+"/coordd.yaml", string(read(t, filepath.Join(root, "examples/statefulset", sh.values))))
 	s.issue("keys")

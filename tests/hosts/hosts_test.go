@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 	"github.com/coordd/coordd/tests/hosts"
@@ -60,7 +60,7 @@ func TestDeployments(t *testing.T) {
 	if *durationFlag > 0 {
 		configs = slices.Concat(mainConfigs, otherConfigs)
 	}
-	seed := testseed.Or(t, *seedFlag)
+	seed := testenv.SeedOr(t, *seedFlag)
 	for i, config := range configs {
 		t.Run(config.String(), func(t *testing.T) {
 			t.Parallel()

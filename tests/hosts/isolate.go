@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // isolatedVariable marks the process that runs in the new namespaces.
@@ -38,8 +38,8 @@ func Isolated(t *testing.T, flags ...string) bool {
 		}
 		stop("this test needs root, namespaces, bridges, veth, IPv6, iproute2 and nftables: %v\n%s", err, out)
 	}
-	testprog.Debian(t, "nginx", "nginx")
-	testprog.Debian(t, "haproxy", "haproxy")
+	testenv.Debian(t, "nginx", "nginx")
+	testenv.Debian(t, "haproxy", "haproxy")
 
 	pattern := "^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$"
 	test := []string{must.Get(os.Executable())(t), "-test.v", "-test.run=" + pattern}

@@ -19,8 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -213,10 +212,10 @@ func (s side) state(t *testing.T) string {
 }
 
 func TestCalls(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	d, link := newDice(t), filepath.Join(t.TempDir(), "etcdctl")
 	must.OK(t, os.Symlink(cluster.Program(t), link))
-	etcd := newSide(t, testprog.Etcd(t, "3.7", "etcd"), testprog.Etcd(t, "3.7", "etcdctl"))
+	etcd := newSide(t, testenv.Etcd(t, "3.7", "etcd"), testenv.Etcd(t, "3.7", "etcdctl"))
 	coordd := newSide(t, cluster.Program(t), link)
 	calls, accepted := 150**rounds, 0
 	for range calls {

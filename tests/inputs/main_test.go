@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) { cluster.Main(m) }
 // dice makes the random choices of a test.
 type dice struct{ *rand.Rand }
 
-func newDice(t *testing.T) dice { return dice{rand.New(rand.NewPCG(testseed.Or(t, *seed), 0))} }
+func newDice(t *testing.T) dice { return dice{rand.New(rand.NewPCG(testenv.SeedOr(t, *seed), 0))} }
 
 func (d dice) pick(of ...string) string { return of[d.IntN(len(of))] }
 

@@ -21,8 +21,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -189,10 +188,10 @@ func (x trial) compare(t *testing.T, etcd string) {
 }
 
 func TestServers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	d := newDice(t)
-	for _, release := range testprog.EtcdVersions() {
-		etcd, wanted := testprog.Etcd(t, release, "etcd"), 7**rounds
+	for _, release := range testenv.EtcdVersions() {
+		etcd, wanted := testenv.Etcd(t, release, "etcd"), 7**rounds
 		for i, refused := 0, 0; i-refused < wanted; i++ {
 			if refused > 4*wanted {
 				t.Fatalf("etcd %s refuses most inputs", release)
@@ -215,7 +214,7 @@ func TestServers(t *testing.T) {
 func TestRefused(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/differences.md")
 	must.OK(t, err)
-	d, etcd := newDice(t), testprog.Etcd(t, "3.7", "etcd")
+	d, etcd := newDice(t), testenv.Etcd(t, "3.7", "etcd")
 	for _, c := range []struct {
 		flag  string
 		value any

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/secret"
 )
 
 // The user of the unit can read the secret that the manual installs.

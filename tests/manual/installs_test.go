@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/internal/compose"
 )
@@ -76,9 +76,9 @@ func TestInstallsAreClosed(t *testing.T) {
 	for name, way := range installations {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			testprog.Debian(t, "openssl", "openssl")
-			testprog.Helm(t)
-			testprog.Compose(t)
+			testenv.Debian(t, "openssl", "openssl")
+			testenv.Helm(t)
+			testenv.Compose(t)
 			if isolated(t) {
 				way.check(t)
 			}
@@ -293,7 +293,7 @@ func startInsecureCompose(ms machines) error {
 func startChart(ms machines, values ...string) error {
 	t := ms[0].t
 	args := []string{"template", "store", root + "/examples/helm/coordd", "--namespace=default", "--show-only=templates/statefulset.yaml"}
-	r := cluster.RunCommand(t, waitTimeout, testprog.Helm(t), append(args, values...)...)
+	r := cluster.RunCommand(t, waitTimeout, testenv.Helm(t), append(args, values...)...)
 	if r.Code != 0 {
 		return fmt.Errorf("helm: %s", r.Stderr)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v2"
 
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/internal/test/must"
 )
 

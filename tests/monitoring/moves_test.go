@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -75,7 +75,7 @@ var still = map[string]string{
 // 0 would be worth nothing. So the test uses all functions of a cluster of three members, and breaks
 // it. Each metric must have had another value, or a reason in still.
 func TestEveryMetricMoves(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	cl := cluster.New(t, 3, "--metrics", "extensive", "--warning-apply-duration", "1ns", "--watch-progress-notify-interval", "100ms",
 		"--snapshot-count", "10", "--snapshot-catchup-entries", "5", "--backup-dir", t.TempDir(), "--backup-interval", "1s")

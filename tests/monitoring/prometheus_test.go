@@ -19,7 +19,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -158,7 +158,7 @@ var metricNames = regexp.MustCompile(`\b(?:up|(?:etcd|coordd|grpc|os|go|process|
 // running cluster. Those of panels and records must have values. An alert must be silent, and all of
 // its metrics must have values. Then a member is killed, which must be reported.
 func TestExpressions(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	needs(t, "prometheus")
 	cl := cluster.New(t, 3, "--backup-dir", t.TempDir(), "--backup-interval", "1s")

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -36,7 +36,7 @@ type disk struct{ image, dir string }
 func newDisk(t *testing.T, fs fileSystem) disk {
 	t.Helper()
 	need(t, "root, for a mount namespace", errNoNamespace)
-	mkfs := testprog.Debian(t, "mkfs."+fs.name, fs.tools)
+	mkfs := testenv.Debian(t, "mkfs."+fs.name, fs.tools)
 	d := disk{filepath.Join(must.Get(filepath.EvalSymlinks(t.TempDir()))(t), "image"), t.TempDir()}
 	must.OK(t, os.WriteFile(d.image, nil, 0o600))
 	must.OK(t, os.Truncate(d.image, imageBytes))

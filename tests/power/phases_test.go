@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -168,7 +168,7 @@ func (d *drill) cutAutoRestore(t *testing.T) {
 
 // cutTakeover replaces the cluster by a new one of etcd, and starts coordd on its directories.
 func (d *drill) cutTakeover(t *testing.T) {
-	etcd := testprog.Etcd(t, "3.7", "etcd")
+	etcd := testenv.Etcd(t, "3.7", "etcd")
 	d.wipe(t)
 	d.emptyArchive(t)
 	d.writes.revisions.Clear()

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 var (
@@ -27,7 +27,7 @@ const (
 )
 
 func TestPowerCuts(t *testing.T) {
-	sizes, seed, began := []int{3, 1}, testseed.Or(t, 0), time.Now()
+	sizes, seed, began := []int{3, 1}, testenv.SeedOr(t, 0), time.Now()
 	more := func(done int) bool {
 		if *cuts > 0 {
 			return done*len(sizes)*len(fileSystems) < *cuts
@@ -64,7 +64,7 @@ func TestCutsFindMissingFsync(t *testing.T) {
 	for _, fs := range fileSystems {
 		t.Run(fs.name, func(t *testing.T) {
 			t.Parallel()
-			d := newDrill(t, fs, 1, rand.New(rand.NewPCG(testseed.Or(t, 0), 0)), "--unsafe-no-fsync")
+			d := newDrill(t, fs, 1, rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0)), "--unsafe-no-fsync")
 			for range 10 {
 				must.OK(t, d.machines[0].disk.flush()) // so that the member does not simply begin empty
 				d.cutWrites(t)

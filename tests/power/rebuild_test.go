@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/forming/restored"
+	"github.com/coordd/coordd/cluster/restored"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
@@ -40,7 +40,7 @@ var commandFaults = []string{killed, powerCut, unevenCut, fullDisk}
 
 func TestInterruptedCommands(t *testing.T) {
 	need(t, "filters of system calls", faults.CanSlow())
-	seed := testseed.Or(t, 0)
+	seed := testenv.SeedOr(t, 0)
 	for i, command := range []string{"rebuild", "rejoin"} {
 		for j, layout := range []string{"one-disk", "wal-dir"} {
 			for k, fs := range fileSystems {

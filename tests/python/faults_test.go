@@ -9,8 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 	"github.com/coordd/coordd/tests/hosts"
@@ -32,7 +31,7 @@ func TestMain(m *testing.M) {
 func deploy(t *testing.T, secret bool) *hosts.Deployment {
 	t.Parallel()
 	if err := exec.Command(*pythonFlag, "-c", "import h11, wsproto").Run(); err != nil {
-		testprog.Missing(t, "%s lacks a module (%v): apt-get install python3-h11 python3-wsproto", *pythonFlag, err)
+		testenv.Missing(t, "%s lacks a module (%v): apt-get install python3-h11 python3-wsproto", *pythonFlag, err)
 	}
 	if !hosts.Isolated(t, "-python="+*pythonFlag, fmt.Sprint("-test.short=", testing.Short())) {
 		return nil
@@ -63,7 +62,7 @@ func testFaults(t *testing.T, secret bool, kinds []string) {
 		}
 	}
 	if !testing.Short() {
-		rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+		rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 		for _, f := range hosts.Faults(d.Config) {
 			if !f.Extra {
 				must.OK(t, d.Endure(f, rng))

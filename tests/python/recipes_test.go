@@ -11,8 +11,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // These are the violations of the calls beside the lock.

@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -36,7 +36,7 @@ func snapshotWithQuotas(t *testing.T) string {
 }
 
 func TestClockAndQuotas(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	snapshot := snapshotWithQuotas(t)
 	for digits, clock := range map[string]string{"14": "short", "16": "long"} {
@@ -52,7 +52,7 @@ func TestClockAndQuotas(t *testing.T) {
 
 // Clients in Lua, such as APISIX, round revisions of more than 14 digits, and then miss events.
 func TestFilesOfEtcdGetShortRevisions(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	e := startEtcd(t, 2, nil)[0]
 	must.Get(e.client.Put(t.Context(), "k", "v"))(t)

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -25,8 +25,8 @@ func TestFrozenBackupDisk(t *testing.T) {
 		}
 		return nil
 	}
-	testprog.Debian(t, "fsfreeze", "util-linux")
-	must.Get(0, system(testprog.Debian(t, "mkfs.ext4", "e2fsprogs"), "-q", image, "200M"))(t)
+	testenv.Debian(t, "fsfreeze", "util-linux")
+	must.Get(0, system(testenv.Debian(t, "mkfs.ext4", "e2fsprogs"), "-q", image, "200M"))(t)
 	if err := system("mount", "-o", "loop", image, disk); err != nil {
 		t.Skip("needs root and loop devices:", err)
 	}

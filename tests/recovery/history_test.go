@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // history sends random requests of several users to etcd. Many are refused.
@@ -27,7 +27,7 @@ type history struct {
 }
 
 func newHistory(t *testing.T, r release, round int) *history {
-	random := rand.New(rand.NewPCG(testseed.Or(t, 0), uint64(round)<<8|uint64(r.version[2])))
+	random := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), uint64(round)<<8|uint64(r.version[2])))
 	return &history{Rand: random, t: t, version: r.version, tokens: map[string]context.Context{}}
 }
 

@@ -19,8 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -64,7 +63,7 @@ func refused(t *testing.T, texts []string, args ...string) {
 // new member has the same keys with all versions, and the same leases, users and roles.
 func TestImport(t *testing.T) {
 	e := startEtcd(t, 1, nil)[0]
-	seed := testseed.Or(t, 0)
+	seed := testenv.SeedOr(t, 0)
 	r := rand.New(rand.NewPCG(seed, 0))
 	writeRandom(t, e.client, r, 200)
 	rev := must.Get(e.client.Get(t.Context(), "x"))(t).Header.Revision
@@ -225,7 +224,7 @@ func TestImportRefuses(t *testing.T) {
 
 // TestMoveLiveCluster moves the keys of a running etcd cluster, as docs/migration.md shows.
 func TestMoveLiveCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	e := startEtcd(t, 1, nil)[0]
 	for i := range 100 {
 		must.Get(e.client.Put(t.Context(), fmt.Sprintf("k%03d", i), "before"))(t)

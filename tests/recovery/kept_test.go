@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -80,7 +80,7 @@ func TestRestoreNamesLongLocks(t *testing.T) {
 
 // Each command that keeps the sessions warns of them, and no command warns of data without any.
 func TestKeptSessionsCauseWarning(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	for _, hasSessions := range []bool{true, false} {
 		all := withLocks(t, 2)
@@ -122,7 +122,7 @@ func TestKeptSessionsCauseWarning(t *testing.T) {
 
 // Two restores of one snapshot have the same cluster id, so the second must not begin with a lower term.
 func TestRepeatedRestoreRaisesTerm(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	snapshot := save(t, withLocks(t, 1).Members[0])
 	for _, flags := range [][]string{nil, {"--keep-revisions"}} {

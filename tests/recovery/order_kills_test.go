@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -68,7 +68,7 @@ func (p *pods) interrupt(m *cluster.Member, order, text string, check func()) {
 }
 
 func TestOrderSurvivesKills(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	if err := faults.CanSlow(); err != nil {
 		t.Skip("needs filters of system calls:", err)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -230,7 +230,7 @@ func TestOrderAfterLostQuorum(t *testing.T) {
 
 // Nothing happens until all running members have the same order.
 func TestOrderForSomeOrWithDifferentValues(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	p := newPods(t, "join", "archive")
 	m1, m2, m3 := p.Members[0], p.Members[1], p.Members[2]
@@ -255,7 +255,7 @@ func TestOrderForSomeOrWithDifferentValues(t *testing.T) {
 
 // An order that names a member with older data loses no write, whichever member starts first.
 func TestOrderKeepsNewerWrites(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	prepare := func(t *testing.T) (p *pods, behind, ahead *cluster.Member, order string) {
 		p = newPods(t, "join")
@@ -329,7 +329,7 @@ func TestOrderKeepsNewerWrites(t *testing.T) {
 
 // All disks are lost, and the order names the member with the oldest snapshot.
 func TestOrderKeepsNewerSnapshot(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	p := newPods(t, "join", "snapshots")
 	behind, ahead := p.Members[0], p.Members[1]
@@ -346,7 +346,7 @@ func TestOrderKeepsNewerSnapshot(t *testing.T) {
 
 // All disks are lost, and the cluster is rebuilt on the machine with the oldest snapshot.
 func TestRejoinNamesNewerSnapshot(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	p := newPods(t, "initial-cluster", "snapshots")
 	m1, m2, m3 := p.Members[0], p.Members[1], p.Members[2]
@@ -385,7 +385,7 @@ func TestRejoinNamesNewerSnapshot(t *testing.T) {
 
 // The only machine is replaced by one with the same name and a new address, which has only the old --backup-dir.
 func TestReplacementWaitsBesideSnapshots(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	flags := []string{"--backup-dir", t.TempDir(), "--backup-interval=1s", "--backup-keep=1000"}
 	lost := cluster.NewMember(t, "m1", flags...)
@@ -405,7 +405,7 @@ func TestReplacementWaitsBesideSnapshots(t *testing.T) {
 
 // A forgotten order does not take the cluster back after lost disks, whichever witness is left.
 func TestForgottenOrder(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	// restored returns a cluster that an order has restored from a file, and that has been written to since.
 	restored := func(t *testing.T, features ...string) (p *pods, order string, revision int64) {
@@ -495,7 +495,7 @@ func TestOrdersAfterLostDisks(t *testing.T) {
 }
 
 func TestOrderToUndo(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	p := newPods(t, "join")
 	m := p.Members[2]
@@ -528,7 +528,7 @@ func TestOrderForAnotherCluster(t *testing.T) {
 
 // The order that fills staging with a snapshot of production does nothing to production.
 func TestOrderOfStagingInProduction(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	production, staging := newPods(t, "join"), newPods(t, "join")
 	production.put("saved")
@@ -556,7 +556,7 @@ func TestOrderOfStagingInProduction(t *testing.T) {
 
 // Peers need the secret, also to see that a member waits.
 func TestOrderWithSecret(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	run(t, "secret", "new", secret)

@@ -16,15 +16,14 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
-	"github.com/coordd/coordd/recovery"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/recovery/etcddata"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
 // A random history that is only in etcd's WAL has the same outcome after an import and a takeover.
 func TestRandomWAL(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	eachRelease(t, func(t *testing.T, r release) {
 		h, e := newHistory(t, r, 0), r.member(t, "e1")
 		e.Restart(t)
@@ -46,7 +45,7 @@ func TestRandomWAL(t *testing.T) {
 
 // A cluster of etcd changes its keys, leases, rights and members, and is killed while clients write.
 func TestRandomCluster(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	eachRelease(t, func(t *testing.T, r release) {
 		h := newHistory(t, r, 1)
 		r.flags = append(r.flags, "--snapshot-count="+h.one("30", "10000"))
@@ -144,7 +143,7 @@ func (g *growing) addVoter() {
 	for _, other := range g.Members { // each must know the new member before it is asked
 		must.Get(dial(g.t, other).MemberList(g.root(), &pb.MemberListRequest{Linearizable: true}))(g.t)
 	}
-	m.Use(testprog.Etcd(g.t, g.version, "etcd"), initial, "--initial-cluster-state=existing", g.batch)
+	m.Use(testenv.Etcd(g.t, g.version, "etcd"), initial, "--initial-cluster-state=existing", g.batch)
 	m.Restart(g.t)
 	g.change(func(ctx context.Context, c caller) error {
 		_, err := c.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: id})
@@ -181,7 +180,7 @@ func describeMembers(list *pb.MemberListResponse) (all []string) {
 // checkMembers fails the test unless these members are found in the files of a stopped member of etcd.
 func checkMembers(t *testing.T, m *cluster.Member, want *pb.MemberListResponse) {
 	t.Helper()
-	e := must.Get(recovery.OpenEtcd(datadir.Dir{Root: m.Dir}))(t)
+	e := must.Get(etcddata.OpenEtcd(datadir.Dir{Root: m.Dir}))(t)
 	defer e.Close()
 	got := &pb.MemberListResponse{Header: &pb.ResponseHeader{ClusterId: uint64(e.Cluster)}}
 	for _, m := range e.Members {

@@ -20,7 +20,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -33,7 +33,7 @@ type release struct {
 // eachRelease runs a test for each supported release. The tokens are JWTs, since etcd refuses those after
 // each change of users or roles.
 func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
-	for _, version := range testprog.EtcdVersions() {
+	for _, version := range testenv.EtcdVersions() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			key := filepath.Join(t.TempDir(), "key")
@@ -47,7 +47,7 @@ func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
 func (r release) member(t *testing.T, name string, flags ...string) *cluster.Member {
 	t.Helper()
 	m := cluster.NewMember(t, name, r.flags...)
-	m.Use(testprog.Etcd(t, r.version, "etcd"), append([]string{"--initial-cluster", name + "=" + m.PeerURL}, flags...)...)
+	m.Use(testenv.Etcd(t, r.version, "etcd"), append([]string{"--initial-cluster", name + "=" + m.PeerURL}, flags...)...)
 	return m
 }
 
@@ -56,7 +56,7 @@ func (r release) restore(t *testing.T, snapshot string, flags ...string) *cluste
 	t.Helper()
 	m := r.member(t, "back")
 	args := slices.Concat([]string{"snapshot", "restore", snapshot}, founder(m), flags)
-	if out := cluster.RunCommand(t, limit, testprog.Etcd(t, r.version, "etcdutl"), args...); out.Code != 0 {
+	if out := cluster.RunCommand(t, limit, testenv.Etcd(t, r.version, "etcdutl"), args...); out.Code != 0 {
 		t.Fatalf("etcdutl: %+v", out)
 	}
 	return m

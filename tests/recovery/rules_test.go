@@ -16,9 +16,8 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
-	"github.com/coordd/coordd/recovery"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/recovery/etcddata"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -93,7 +92,7 @@ func TestUndecidedEntry(t *testing.T) {
 		kill()
 		if r.version != "3.7" {
 			refused(t, []string{"some releases of etcd " + r.version, "SIGTERM"}, "import", "--from", e.Dir, "--data-dir", t.TempDir())
-			if _, err := recovery.OpenEtcd(datadir.Dir{Root: e.Dir}); err == nil {
+			if _, err := etcddata.OpenEtcd(datadir.Dir{Root: e.Dir}); err == nil {
 				t.Fatal("a takeover would begin")
 			}
 			e.Restart(t)
@@ -136,7 +135,7 @@ func TestUnsupportedData(t *testing.T) {
 
 // The keys are counted in etcd's snapshot and in its WAL.
 func TestKeysOfVersion2(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, snapshots := range []string{"--snapshot-count=2", "--snapshot-count=1000"} {
 		e := release{version: "3.5"}.member(t, "e1", "--enable-v2", snapshots)
 		e.Restart(t)
@@ -165,7 +164,7 @@ func TestImportDiverged(t *testing.T) {
 	}
 	e.Stop()
 	must.Get(0, os.Rename(e.Dir, backup))(t)
-	if r := cluster.RunCommand(t, limit, testprog.Etcd(t, "3.6", "etcdutl"), append([]string{"snapshot", "restore", snapshot}, founder(e)...)...); r.Code != 0 {
+	if r := cluster.RunCommand(t, limit, testenv.Etcd(t, "3.6", "etcdutl"), append([]string{"snapshot", "restore", snapshot}, founder(e)...)...); r.Code != 0 {
 		t.Fatalf("etcdutl: %+v", r)
 	}
 	e.Restart(t)

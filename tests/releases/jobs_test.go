@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	job "github.com/coordd/coordd/internal/services/period"
 	"github.com/coordd/coordd/internal/test/must"
+	job "github.com/coordd/coordd/protocol/period"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

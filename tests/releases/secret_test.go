@@ -16,8 +16,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/secret"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

@@ -15,8 +15,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/tests/cluster"
@@ -227,7 +226,7 @@ func TestOldInterruptedSwap(t *testing.T) {
 			f.useJoin(cluster.Program(t), f.Size())
 			first := f.Members[0]
 			in := func(names ...string) string { return filepath.Join(first.Dir, filepath.Join(names...)) }
-			journal, _, err := statefile.Read[swapJournal](vfs.OS(), in(layout.NewMember, layout.Journal))
+			journal, _, err := vfs.ReadState[swapJournal](vfs.OS(), in(layout.NewMember, layout.Journal))
 			must.OK(t, err)
 			renames := [][2]string{{in("member"), in(journal.Kept)}, {in(layout.NewMember, "member"), in("member")}}
 			for _, paths := range renames[:renamed] {
@@ -253,7 +252,7 @@ type swapJournal struct {
 	Kept string `json:"kept"`
 }
 
-// Check implements statefile.Value.
+// Check implements vfs.StateValue.
 func (swapJournal) Check() error { return nil }
 
 // emptyAnswers describe a cluster that has begun empty beside the backups of an earlier one.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/history"
 	"github.com/coordd/coordd/tests/load"
@@ -42,7 +42,7 @@ func startWork(t *testing.T, connect func() *clientv3.Client) *work {
 	}
 	w.held = mutex(connect(), "held")
 	must.OK(t, w.held.Lock(ctx))
-	begin, seed := time.Now(), testseed.Or(t, 0)
+	begin, seed := time.Now(), testenv.SeedOr(t, 0)
 	for i := range 6 {
 		worker := &load.Worker{
 			ID: i, Group: i % 2, KV: connect(), Begin: begin, Values: &w.values,

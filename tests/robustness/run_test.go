@@ -15,7 +15,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 	"github.com/coordd/coordd/tests/history"
@@ -51,7 +51,7 @@ func settings(t *testing.T) (time.Duration, uint64) {
 	default:
 		duration = 20 * time.Second
 	}
-	seed = testseed.Or(t, seed)
+	seed = testenv.SeedOr(t, seed)
 	t.Logf("go test ./robustness -run '^%s$' -duration %v -seed %d -timeout %v", t.Name(), duration, seed, 2*duration+10*time.Minute)
 	return duration, seed
 }

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // TestCancelledReadsLeaveTheServerAlive is about report 4. It cancels read-only transactions over
@@ -30,7 +30,7 @@ func TestCancelledReadsLeaveTheServerAlive(t *testing.T) {
 	_, c := single(t)
 	const keys = 20_000
 	load(t, c, keys, func(i int) string { return fmt.Sprintf("k%06d", i) }, "some value")
-	seed := testseed.Or(t, 0)
+	seed := testenv.SeedOr(t, 0)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	all := clientv3.OpGet("\x00", clientv3.WithFromKey(), clientv3.WithSerializable())
 	for range 100 {

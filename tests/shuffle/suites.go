@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -128,7 +128,7 @@ func (p pass) command(ctx context.Context, s suite) *exec.Cmd {
 		fmt.Sprint("-test.shuffle=", p.seed),
 	)
 	cmd.Dir = s.dir
-	cmd.Env = append(cmd.Environ(), fmt.Sprint(testseed.Env, "=", p.seed), fmt.Sprint("RAPID_SEED=", p.seed))
+	cmd.Env = append(cmd.Environ(), fmt.Sprint(testenv.SeedEnv, "=", p.seed), fmt.Sprint("RAPID_SEED=", p.seed))
 	cmd.WaitDelay = time.Minute // a process that the tests have left behind may keep their output open
 	if !strings.HasPrefix(s.name, testsModule) {
 		cmd.Args = append(cmd.Args, "-test.short")

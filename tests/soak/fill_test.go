@@ -19,10 +19,9 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/disk/statefile"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/secret"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/hosts"
 	"golang.org/x/sync/errgroup"
@@ -113,7 +112,7 @@ func (f *filler) fillCredentials() {
 		return f.connect(ctx, pair)
 	})
 	cluster.Eventually(f.t, hosts.ResumeLimit, func() error {
-		record, _, err := statefile.Read[secret.Saved](vfs.OS(), filepath.Join(f.survivor.Dir, "member", "credentials"))
+		record, _, err := vfs.ReadState[secret.Saved](vfs.OS(), filepath.Join(f.survivor.Dir, "member", "credentials"))
 		// A full record forgets a tenth.
 		if n := len(record.Used); err == nil && (n < keptCredentials*9/10 || n >= issued) {
 			return fmt.Errorf("%s keeps %d of %d credentials, so its bound is not %d", f.survivor.Name, n, issued, keptCredentials)

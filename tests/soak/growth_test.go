@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 const (
@@ -158,7 +158,7 @@ func heapOf(rng *rand.Rand, length time.Duration, change func(at time.Duration) 
 }
 
 func TestTrend(t *testing.T) {
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	for _, c := range []struct {
 		name   string
 		change func(at time.Duration) float64
@@ -179,7 +179,7 @@ func TestTrend(t *testing.T) {
 
 // However a heap swings, it cannot pass both with and without a leak of 2 MB an hour.
 func TestNoSwingHidesALeak(t *testing.T) {
-	rng := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	rng := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	for range 20 {
 		period := time.Duration(1+rng.IntN(60)) * time.Minute
 		points := heapOf(rng, 2*time.Hour, func(at time.Duration) float64 { return 3e6 * float64(at%period) / float64(period) })

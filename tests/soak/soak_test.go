@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 	"github.com/coordd/coordd/tests/hosts"
@@ -57,7 +57,7 @@ func TestLeak(t *testing.T) {
 }
 
 func TestSoak(t *testing.T) {
-	seed := testseed.Or(t, *seedFlag)
+	seed := testenv.SeedOr(t, *seedFlag)
 	length := cmp.Or(*durationFlag, 2*time.Minute)
 	if !isolated(t, fmt.Sprint("-seed=", seed), fmt.Sprint("-duration=", length)) {
 		return

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -34,7 +34,7 @@ type site struct {
 func newSite(t testing.TB, version string, size int, change func(*cluster.Member) []string) *site {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*limit)
 	t.Cleanup(cancel)
-	s := &site{t: t, ctx: ctx, etcd: testprog.Etcd(t, version, "etcd"), coordd: cluster.Program(t), args: map[*cluster.Member][]string{}}
+	s := &site{t: t, ctx: ctx, etcd: testenv.Etcd(t, version, "etcd"), coordd: cluster.Program(t), args: map[*cluster.Member][]string{}}
 	s.Cluster = cluster.PrepareWith(t, size, func(m *cluster.Member) {
 		if change != nil {
 			s.args[m] = change(m)

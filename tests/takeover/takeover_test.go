@@ -19,15 +19,13 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testprog"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
 func eachVersion(t *testing.T, test func(t *testing.T, version string)) {
 	t.Parallel()
-	for _, version := range testprog.EtcdVersions() {
+	for _, version := range testenv.EtcdVersions() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			test(t, version)
@@ -190,9 +188,9 @@ func TestLostVoter(t *testing.T) {
 
 // Members are killed at random moments until all serve. They live longer each time.
 func TestKills(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
-	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	r := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	s := newSite(t, "3.7", 3, nil)
 	s.run(s.etcd, s.Members...)
 	value := strings.Repeat("x", 1<<20)
@@ -215,14 +213,14 @@ func TestTwoHistories(t *testing.T) {
 	s := newSite(t, "3.6", 3, nil)
 	m, old, file := s.Members[0], s.Members[2], filepath.Join(t.TempDir(), "snapshot")
 	s.run(s.etcd, s.Members...)
-	s.ends(false, "", testprog.Etcd(t, "3.6", "etcdctl"), "snapshot", "save", file, "--endpoints", m.ClientURL)
+	s.ends(false, "", testenv.Etcd(t, "3.6", "etcdctl"), "snapshot", "save", file, "--endpoints", m.ClientURL)
 	for range 20 {
 		s.put(old, "old")
 	}
 	s.Kill()
 	for _, m := range s.Members[:2] {
 		m.Dir += "-restored"
-		s.ends(false, "", testprog.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", m.Dir, "--name", m.Name,
+		s.ends(false, "", testenv.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", m.Dir, "--name", m.Name,
 			"--initial-cluster", initial(s.Members...), "--initial-advertise-peer-urls", m.PeerURL)
 	}
 	s.run(s.etcd, s.Members[:2]...)
@@ -284,14 +282,14 @@ func TestRestoredByEtcdutl(t *testing.T) {
 		m, file := s.Members[0], filepath.Join(t.TempDir(), "snapshot")
 		save := func(value string) {
 			s.put(m, value)
-			s.ends(false, "", testprog.Etcd(t, version, "etcdctl"), "snapshot", "save", file, "--endpoints", m.ClientURL)
+			s.ends(false, "", testenv.Etcd(t, version, "etcdctl"), "snapshot", "save", file, "--endpoints", m.ClientURL)
 			s.put(m, "after the snapshot")
 		}
 		restore := func(members ...*cluster.Member) {
 			for _, m := range members {
 				m.Kill()
 				must.OK(t, os.RemoveAll(m.Dir))
-				s.ends(false, "", testprog.Etcd(t, version, "etcdutl"), "snapshot", "restore", file, "--data-dir", m.Dir, "--name", m.Name,
+				s.ends(false, "", testenv.Etcd(t, version, "etcdutl"), "snapshot", "restore", file, "--data-dir", m.Dir, "--name", m.Name,
 					"--initial-cluster", initial(s.Members...), "--initial-advertise-peer-urls", m.PeerURL, "--bump-revision=1000", "--mark-compacted")
 			}
 		}
@@ -317,7 +315,7 @@ func TestRestoredByEtcdutl(t *testing.T) {
 
 // Members whose --data-dir is wrong must not found an empty cluster beside one that has etcd's data.
 func TestEmptyMajority(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
 	s := newSite(t, "3.7", 3, nil)
 	m := s.Members[0]

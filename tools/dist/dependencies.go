@@ -26,7 +26,7 @@ func (s *source) writeDependencies(w io.Writer, p *program) error {
 	if err != nil {
 		return err
 	}
-	table, err := os.ReadFile(filepath.Join(s.root, "internal/operator/console/static/lib/README.md"))
+	table, err := os.ReadFile(filepath.Join(s.root, "console/static/lib/README.md"))
 	if err != nil {
 		return err
 	}

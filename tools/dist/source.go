@@ -146,7 +146,7 @@ func (s *source) licenses(env []string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts := []string{"coordd " + s.root, "console " + filepath.Join(s.root, "internal/operator/console/static/lib")}
+	parts := []string{"coordd " + s.root, "console " + filepath.Join(s.root, "console/static/lib")}
 	parts = append(parts, slices.Compact(slices.Sorted(strings.Lines(string(list))))...)
 	var all bytes.Buffer
 	for _, part := range parts {

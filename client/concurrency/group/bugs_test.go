@@ -11,10 +11,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/services/groupkeys"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/protocol/groupkeys"
 )
 
 var errBroken = errors.New("broken")
@@ -59,7 +59,7 @@ func (w *world) pretend(entry string) client.LeaseID {
 }
 
 func TestCrashLoopCostsOneShare(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, x := range []struct {
 		count, least int
 		life         time.Duration

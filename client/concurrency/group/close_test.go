@@ -12,11 +12,11 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestCloseEndsTheCallsOfADerivedClient(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, closed := range []string{"node", "parent", "client"} {
 		synctest.Test(t, func(t *testing.T) {
 			w, ctx := newWorld(t, 3), t.Context()

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/coordd/coordd/internal/services/groupkeys"
+	"github.com/coordd/coordd/protocol/groupkeys"
 )
 
 // maxAsked bounds the writes of a roll call. The entries of a crash loop are among the youngest.

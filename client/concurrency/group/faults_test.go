@@ -15,9 +15,8 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/group"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testseed"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 var seeds = flag.Uint64("group.seeds", 4, "number of seeds for TestFaults")
@@ -25,12 +24,12 @@ var seeds = flag.Uint64("group.seeds", 4, "number of seeds for TestFaults")
 // TestFaults checks the guarantees of the package. The seed selects the faults, but not the order
 // of goroutines.
 func TestFaults(t *testing.T) {
-	testlong.Skip(t)
-	first := testseed.Or(t, 0)
+	testenv.SkipLong(t)
+	first := testenv.SeedOr(t, 0)
 	for i := range *seeds {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := &storm{world: newWorld(t, 3), random: rand.New(rand.NewPCG(testseed.Or(t, first+i), 0)), count: 16}
+				s := &storm{world: newWorld(t, 3), random: rand.New(rand.NewPCG(testenv.SeedOr(t, first+i), 0)), count: 16}
 				s.follow()
 				for range 40 {
 					s.fault()
@@ -126,7 +125,7 @@ func (s *storm) start(b bug) {
 func (s *storm) work(ctx context.Context, c *client.Client, this *call, hang time.Duration) {
 	s.locked(func() { s.calls = append(s.calls, this) })
 	for last := false; !last; {
-		if last = this.failed || backoff.Sleep(ctx, ttl) != nil; last {
+		if last = this.failed || clock.Sleep(ctx, ttl) != nil; last {
 			pass(hang)
 		}
 		pass(180 * time.Millisecond)

@@ -10,14 +10,12 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/client/internal/ended"
-	"github.com/coordd/coordd/internal/base/wakeup"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // retries bounds the waits after failed writes and sessions.
-var retries = backoff.Policy{Min: 20 * time.Millisecond, Max: 5 * time.Second}
+var retries = clock.Backoff{Min: 20 * time.Millisecond, Max: 5 * time.Second}
 
 // instance is one call of Join or Serve. Its fields do not change.
 type instance struct {
@@ -44,7 +42,7 @@ func (in *instance) run(ctx context.Context, opts []concurrency.SessionOption) e
 			err = in.runSession(ctx, s)
 		}
 		if ctx.Err() != nil {
-			return ended.Cause(ctx, err)
+			return attempt.EndCause(ctx, err)
 		}
 		if !errors.Is(err, concurrency.ErrSessionExpired) && !mayPass(err) {
 			return fmt.Errorf("group: cannot take part with the keys below %q: %w", in.keys.Prefix, err)
@@ -54,7 +52,7 @@ func (in *instance) run(ctx context.Context, opts []concurrency.SessionOption) e
 			failures = 0
 		}
 		if retries.Wait(ctx, failures) != nil {
-			return ended.Cause(ctx, err)
+			return attempt.EndCause(ctx, err)
 		}
 	}
 }
@@ -107,4 +105,4 @@ func mayPass(err error) bool { return attempt.MayPass(err) || attempt.AtLimit(er
 // signal wakes one goroutine. Its capacity is 1, so signals that were not received count as one.
 type signal chan struct{}
 
-func (s signal) raise() { wakeup.Send(s) }
+func (s signal) raise() { clock.Wake(s) }

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // awaitShares waits for even shares. Unlike uneven, it takes no time for each shard.
@@ -75,7 +75,7 @@ func BenchmarkBusyJoin(b *testing.B) {
 		for ctx.Err() == nil {
 			next := time.Now().Add(time.Second)
 			_, _ = c.Txn(ctx).If(concurrency.Holds(ctx)).Then(client.OpPut(strconv.Itoa(shard), "")).Commit() // only load
-			_ = backoff.Sleep(ctx, time.Until(next))
+			_ = clock.Sleep(ctx, time.Until(next))
 		}
 		w.locked(func() { stopped[shard] = time.Now() })
 		return nil

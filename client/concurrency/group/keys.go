@@ -2,7 +2,7 @@ package group
 
 import (
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/services/groupkeys"
+	"github.com/coordd/coordd/protocol/groupkeys"
 )
 
 // keys builds the conditions and operations for the keys of a group.

@@ -3,7 +3,7 @@ package group
 import (
 	"slices"
 
-	"github.com/coordd/coordd/internal/services/groupkeys"
+	"github.com/coordd/coordd/protocol/groupkeys"
 )
 
 // plan is what an instance should own. Instances with the same view make plans that fit together.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/internal/fence"
-	"github.com/coordd/coordd/internal/services/groupkeys"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol/groupkeys"
 )
 
 // The bounds of the pause before a function that has returned is called again.
@@ -206,7 +206,7 @@ func (rs *runs) work(shard int, r *run) {
 		if failing := inARow >= failingAfter; failing || wasFailing {
 			rs.setFailing(r.ctx, shard, failing)
 		}
-		_ = backoff.Sleep(r.ctx, pause) // the loop checks the context
+		_ = clock.Sleep(r.ctx, pause) // the loop checks the context
 	}
 }
 
@@ -214,7 +214,7 @@ func (rs *runs) work(shard int, r *run) {
 func (rs *runs) reportIfStuck(shard int, r *run) (returned func()) {
 	busy, returned := context.WithCancel(context.Background())
 	context.AfterFunc(r.ctx, func() {
-		if backoff.Sleep(busy, rs.stopTimeout) == nil {
+		if clock.Sleep(busy, rs.stopTimeout) == nil {
 			rs.report(fmt.Errorf("shard %d still runs %v after its context has ended: "+
 				"let its function return, or restart the process", shard, rs.stopTimeout))
 		}

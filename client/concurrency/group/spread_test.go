@@ -7,11 +7,11 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestFewestShardsMove(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, x := range []struct{ shards, instances int }{{1, 2}, {16, 2}, {16, 3}, {16, 6}, {1000, 20}} {
 		t.Run(fmt.Sprint(x.shards, " on ", x.instances), func(t *testing.T) {
 			virtual(t, func(t *testing.T, w *world) {

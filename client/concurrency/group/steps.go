@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/services/groupkeys"
+	"github.com/coordd/coordd/protocol/groupkeys"
 )
 
 // maxBatch is the number of claims in one transaction, unless the cluster permits fewer.

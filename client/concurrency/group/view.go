@@ -9,7 +9,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/cache"
-	"github.com/coordd/coordd/internal/services/groupkeys"
+	"github.com/coordd/coordd/protocol/groupkeys"
 )
 
 // viewHistory is the number of revisions by which a view can lag before it is built anew.

@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // Errors of this package. Test for them with errors.Is.
@@ -200,7 +200,7 @@ func (b *DoubleBarrier) countWaiters(opts ...client.GetOption) client.Op {
 func (b *DoubleBarrier) waitOver(ctx context.Context, rev int64) error {
 	return waitAny(ctx, deletion(b.c, ready(b.name), rev), func(ctx context.Context) error {
 		for {
-			if err := backoff.Sleep(ctx, lookPause); err != nil {
+			if err := clock.Sleep(ctx, lookPause); err != nil {
 				return err
 			}
 			r, err := b.c.Get(ctx, waiters(b.name), byAge(client.SortDescend, 1)...)

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -47,7 +47,7 @@ func TestDequeueGivesUpItsTurn(t *testing.T) {
 // Consumers lose replies and give up. No value is taken twice, none is lost without notice, and each consumer gets its
 // values in order.
 func TestQueuesLateRequests(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	late(t, 4, func(t *testing.T, random *rand.Rand, list []*client.Client, calm func()) {
 		ranked := random.IntN(2) == 0
 		ctx, stop := context.WithCancel(t.Context())

@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -142,7 +142,7 @@ func (w *worker) rest(ctx context.Context, v view) (patrol bool, err error) {
 		interval = min(time.Duration(l.length)*patrolInterval, longestPatrolInterval)
 	}
 	waits := []func(context.Context) error{func(ctx context.Context) error {
-		if err := backoff.Sleep(ctx, rand.N(2*interval)); err != nil {
+		if err := clock.Sleep(ctx, rand.N(2*interval)); err != nil {
 			return err
 		}
 		return errPatrol

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -119,7 +119,7 @@ func TestJobQueueDeadWorkersInFront(t *testing.T) {
 }
 
 func TestJobQueueWithOneLivingWorker(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	withCrew(t, func(c *crew) {
 		conn := testconn.New(c, c.node.Conn(), 1, testconn.Faults{})
 		for range 100 {
@@ -136,7 +136,7 @@ func TestJobQueueWithOneLivingWorker(t *testing.T) {
 
 // The first worker fails before or after each of its transactions. Another one finishes the jobs, and each once.
 func TestJobQueueWorkerFailsAtEachStep(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, fault := range []string{"dies", "hangs", "is canceled"} {
 		for step := range int64(12) {
 			t.Run(fmt.Sprint(fault, step), func(t *testing.T) {
@@ -202,7 +202,7 @@ func TestJobQueueWithoutRoomForIdleKeys(t *testing.T) {
 
 // Idle keys never keep a job out of a quota that has room for it, even if they fill that quota.
 func TestJobQueueWithMoreWorkersThanItsQuota(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const keys = 10
 	for workers := keys - 2; workers <= keys+2; workers++ {
 		withCrew(t, func(c *crew) {

@@ -10,8 +10,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/client/internal/attempt"
 )
 
 // JobQueue passes jobs to workers. A single worker gets the oldest job, and several workers get some
@@ -84,7 +83,7 @@ func (q *JobQueue) Work(ctx context.Context, f func(ctx context.Context, job *Jo
 			n = 0
 		}
 		if retries.Wait(ctx, n) != nil {
-			return ended.Cause(ctx, err)
+			return attempt.EndCause(ctx, err)
 		}
 	}
 }
@@ -94,7 +93,7 @@ func (q *JobQueue) Work(ctx context.Context, f func(ctx context.Context, job *Jo
 func (q *JobQueue) workSession(ctx context.Context, f func(context.Context, *Job) error, opts []concurrency.SessionOption) (finished, again bool, err error) {
 	s, err := concurrency.NewSession(ctx, q.c, opts...)
 	if err != nil {
-		return false, mayPass(ctx, err), ended.Cause(ctx, err)
+		return false, mayPass(ctx, err), attempt.EndCause(ctx, err)
 	}
 	defer attempt.End(ctx, s) // also frees a job that a request with an unknown outcome may have claimed
 	bound, stop := s.Bind(ctx)
@@ -103,7 +102,7 @@ func (q *JobQueue) workSession(ctx context.Context, f func(context.Context, *Job
 	for {
 		job, err := w.take(bound)
 		if err != nil {
-			return finished, mayPass(ctx, causeOr(bound, err)), ended.Cause(ctx, err)
+			return finished, mayPass(ctx, causeOr(bound, err)), attempt.EndCause(ctx, err)
 		}
 		err = f(bound, job)
 		if s.Err() != nil { // the job is lost

@@ -16,9 +16,8 @@ import (
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // errEnough ends Work.
@@ -36,7 +35,7 @@ func empty(t *testing.T, c *client.Client, name string) {
 
 // Jobs run in the order in which they were added. A job whose function fails is the next one again.
 func TestJobQueueOrder(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ctx, c := start(t)
 	q := recipe.NewJobQueue(c, "q")
 	const jobs, fails = 250, 120 // more than a worker reads at once
@@ -133,8 +132,8 @@ func TestJobQueueWorkerDies(t *testing.T) {
 // Workers fail, die and lose replies. Each job that was added is finished once, and no job has two
 // workers at a time.
 func TestJobQueueFaults(t *testing.T) {
-	testlong.Skip(t)
-	seed := testseed.Or(t, 0)
+	testenv.SkipLong(t)
+	seed := testenv.SeedOr(t, 0)
 	for i := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) { testJobQueueFaults(t, seed+i) })
 		if t.Failed() {

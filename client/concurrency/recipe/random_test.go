@@ -14,15 +14,14 @@ import (
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
-	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // late runs a test several times in virtual time, each with a node and clients whose connections
 // lose replies and deliver requests late.
 func late(t *testing.T, clients int, test func(t *testing.T, random *rand.Rand, list []*client.Client, calm func())) {
-	seed := testseed.Or(t, 0)
+	seed := testenv.SeedOr(t, 0)
 	for i := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) {
 			n := testnode.Start(t)
@@ -49,7 +48,7 @@ func late(t *testing.T, clients int, test func(t *testing.T, random *rand.Rand, 
 
 // A barrier keeps the state of the last call that succeeded, whatever arrives later.
 func TestBarrierLateRequests(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	late(t, 1, func(t *testing.T, random *rand.Rand, list []*client.Client, calm func()) {
 		b := recipe.NewBarrier(list[0], "b")
 		shut := false // whether the barrier is closed
@@ -82,7 +81,7 @@ func TestBarrierLateRequests(t *testing.T) {
 // Sessions enter a double barrier with time limits, so that some give up. No round begins without
 // enough sessions, and those that gave up do not count.
 func TestDoubleBarrierLateRequests(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const parties = 2
 	late(t, parties+1, func(t *testing.T, random *rand.Rand, list []*client.Client, calm func()) {
 		var rounds atomic.Int32

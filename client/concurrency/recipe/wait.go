@@ -8,12 +8,12 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/internal/ended"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // retries bounds the waits between attempts.
-var retries = backoff.Policy{Min: time.Millisecond, Max: 250 * time.Millisecond}
+var retries = clock.Backoff{Min: time.Millisecond, Max: 250 * time.Millisecond}
 
 // waitChange waits for the next change of keys after a revision. It also returns if events were
 // compacted, because the caller reads the keys again.
@@ -37,7 +37,7 @@ func causeOr(ctx context.Context, err error) error {
 	if errors.Is(err, client.ErrUnknownOutcome) {
 		return err
 	}
-	return ended.Cause(ctx, err)
+	return attempt.EndCause(ctx, err)
 }
 
 // waitAny runs functions that wait, each in a goroutine, and returns the result of the first that returns. It ends

@@ -10,7 +10,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // Report is the result of a run. All times are in seconds.

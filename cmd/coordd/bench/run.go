@@ -14,9 +14,9 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 const (
@@ -130,7 +130,7 @@ func (r *run) cleanUp(ctx context.Context) error {
 // Delete deletes all keys with a prefix, in steps that do not delay other clients for long. A step
 // may take as long as limit. Then Delete calls show with the number of keys that it has deleted.
 func Delete(ctx context.Context, c *client.Client, prefix string, limit time.Duration, show func(deleted int64)) error {
-	defer interrupt.Postpone(ctx)() // an interrupted run must not leave its keys
+	defer cli.PostponeInterrupt(ctx)() // an interrupted run must not leave its keys
 	for deleted, done := int64(0), false; !done; {
 		err := within(ctx, limit, func(ctx context.Context) error {
 			resp, err := c.Get(ctx, prefix, client.WithPrefix(), client.WithKeysOnly(), client.WithLimit(deleteStep))
@@ -261,7 +261,7 @@ func sleepUntil(ctx context.Context, due time.Time) bool {
 	if wait <= 0 {
 		return ctx.Err() == nil
 	}
-	return backoff.Sleep(ctx, wait) == nil
+	return clock.Sleep(ctx, wait) == nil
 }
 
 // randomText returns a text that cannot be compressed well.

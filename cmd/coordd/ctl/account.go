@@ -11,20 +11,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/account"
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/tenant"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
-// account is the user of credentials with its rights. Like a tenant, it has a role of its own name.
-type account struct {
+// userAccount is the user of credentials with its rights. Like a tenant, it has a role of its own name.
+type userAccount struct {
 	name            string
 	prefixes, roles []string
 	readOnly        bool
@@ -37,23 +36,23 @@ type account struct {
 	result  map[string][]*authpb.Permission // all its roles after create
 }
 
-func (a *account) checkFlags(cmd *cobra.Command) error {
+func (a *userAccount) checkFlags(cmd *cobra.Command) error {
 	switch {
 	case slices.Contains(a.prefixes, ""):
-		return exit.Errorf(exit.Arguments, "--prefix is empty: name one, such as /shop/, or permit everything with --role root")
+		return cli.Errorf(cli.ExitArguments, "--prefix is empty: name one, such as /shop/, or permit everything with --role root")
 	case len(a.prefixes) > 0 && (a.name == root || a.name == auth.Backup):
-		return exit.Errorf(exit.Arguments, "the role %s can read all keys: omit --prefix, or choose another name", a.name)
+		return cli.Errorf(cli.ExitArguments, "the role %s can read all keys: omit --prefix, or choose another name", a.name)
 	}
 	for _, p := range a.prefixes {
 		if strings.Contains(p, ",") {
-			terminal.Warn(cmd, fmt.Sprintf("%q is one prefix. For several, repeat --prefix.", p))
+			cli.Warn(cmd, fmt.Sprintf("%q is one prefix. For several, repeat --prefix.", p))
 		}
 	}
 	return nil
 }
 
 // permission returns the permission for one of the prefixes.
-func (a *account) permission(prefix string) *authpb.Permission {
+func (a *userAccount) permission(prefix string) *authpb.Permission {
 	p := &authpb.Permission{
 		PermType: client.PermitReadWrite,
 		Key:      []byte(prefix),
@@ -69,12 +68,12 @@ func isForPrefix(p *authpb.Permission) bool { return bytes.Equal(p.RangeEnd, kvp
 
 // refuseAccount returns the error for rights that the operator may not intend.
 func refuseAccount(format string, args ...any) error {
-	return exit.Advise(fmt.Errorf(format, args...), "nothing was changed: choose another name, "+
+	return cli.Advise(fmt.Errorf(format, args...), "nothing was changed: choose another name, "+
 		"or set the rights with `user` and `role`, and omit --prefix and --read-only")
 }
 
 // plan finds what is missing, and changes nothing.
-func (a *account) plan(calls *calls, c *client.Client) error {
+func (a *userAccount) plan(calls *calls, c *client.Client) error {
 	owners, err := c.LeaseOwners(calls.next())
 	if errors.Is(err, errs.ErrOwnersUnsupported) { // generations have the same format level
 		return errs.ErrCredentialsUnsupported
@@ -109,7 +108,7 @@ func (a *account) plan(calls *calls, c *client.Client) error {
 	if err := a.planOwnRole(calls, u); err != nil {
 		return err
 	}
-	if len(a.missing) > 0 && tenant.FindOwner(owners, a.name).GetMaxLeases() != 0 {
+	if len(a.missing) > 0 && account.FindOwner(owners, a.name).GetMaxLeases() != 0 {
 		return refuseAccount("user %q is a tenant, and its quota may not apply to %q", a.name, a.missing[0])
 	}
 	writes := func(p *authpb.Permission) bool { return p.PermType != client.PermitRead }
@@ -126,7 +125,7 @@ func (a *account) plan(calls *calls, c *client.Client) error {
 
 // planOwnRole finds the missing prefixes. It returns an error if the role has another purpose, or if a missing prefix
 // includes its neighbors. A prefix that the role has already is accepted, so that renewals work.
-func (a *account) planOwnRole(calls *calls, u client.Users) error {
+func (a *userAccount) planOwnRole(calls *calls, u client.Users) error {
 	if len(a.prefixes) == 0 {
 		return nil
 	}
@@ -151,7 +150,7 @@ func (a *account) planOwnRole(calls *calls, u client.Users) error {
 	}
 	for _, prefix := range a.missing {
 		if !strings.HasSuffix(prefix, "/") {
-			return exit.Advise(exit.Errorf(exit.Arguments, "the prefix %q would also include %q", prefix, prefix+"2/"),
+			return cli.Advise(cli.Errorf(cli.ExitArguments, "the prefix %q would also include %q", prefix, prefix+"2/"),
 				"nothing was changed: end it with a slash, or grant it with `role grant-permission` and use --role")
 		}
 		a.result[a.name] = append(a.result[a.name], a.permission(prefix))
@@ -163,7 +162,7 @@ func (a *account) planOwnRole(calls *calls, u client.Users) error {
 }
 
 // checkSoleUser returns an error if another user has the role of the account.
-func (a *account) checkSoleUser(calls *calls, u client.Users) error {
+func (a *userAccount) checkSoleUser(calls *calls, u client.Users) error {
 	return eachUser(calls, u, func(name string, other *rpcpb.AuthUserGetResponse) error {
 		if name != a.name && slices.Contains(other.GetRoles(), a.name) {
 			return refuseAccount("role %q exists, and user %q has it", a.name, name)
@@ -173,7 +172,7 @@ func (a *account) checkSoleUser(calls *calls, u client.Users) error {
 }
 
 // create carries out the plan in steps that can be repeated, and returns the user's generation.
-func (a *account) create(calls *calls, u client.Users) (generation string, err error) {
+func (a *userAccount) create(calls *calls, u client.Users) (generation string, err error) {
 	if !a.exists {
 		_, err := u.AddWithoutPassword(calls.next(), a.name)
 		if err != nil && !errors.Is(err, errs.ErrUserAlreadyExist) {
@@ -203,7 +202,7 @@ func (a *account) create(calls *calls, u client.Users) (generation string, err e
 }
 
 // rights describes all that the user may do, including what it could do before.
-func (a *account) rights() string {
+func (a *userAccount) rights() string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(a.result)) {
 		onlyPrefixes := !slices.ContainsFunc(a.result[name], func(p *authpb.Permission) bool { return !isForPrefix(p) })

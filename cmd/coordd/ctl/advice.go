@@ -14,16 +14,15 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/local"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/local"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/keytext"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol/errcode"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 func withoutLeader(endpoints []string) string {
@@ -38,11 +37,11 @@ func withoutLeader(endpoints []string) string {
 // that is down. The error names only that attempt, although the cause may be that the other members have no leader.
 func (cn *connection) suspectQuorum(err error) error {
 	call, ok := errors.AsType[*client.CallError](err)
-	if !ok || len(cn.endpoints) < 2 || call.Last == nil || !errtext.ServerDown(exit.Reason(call.Last)) ||
-		errors.As(err, new(*exit.Advised)) {
+	if !ok || len(cn.endpoints) < 2 || call.Last == nil || !errtext.ServerDown(cli.ErrorReason(call.Last)) ||
+		errors.As(err, new(*cli.Advised)) {
 		return err
 	}
-	return exit.AdviseDoctor(err, fmt.Sprintf("none of the %d endpoints has served the call, so the cluster may be down or "+
+	return cli.AdviseDoctor(err, fmt.Sprintf("none of the %d endpoints has served the call, so the cluster may be down or "+
 		"have lost its quorum: run `doctor` with the same --endpoints", len(cn.endpoints)))
 }
 
@@ -53,7 +52,7 @@ func (cn *connection) suggestLocalMembers(err error) string {
 		return ""
 	}
 	cause := cmp.Or(call.Last, call.Err)
-	if !errtext.ServerDown(exit.Reason(cause)) && !errtext.ConnectTimedOut(cause) {
+	if !errtext.ServerDown(cli.ErrorReason(cause)) && !errtext.ConnectTimedOut(cause) {
 		return ""
 	}
 	return local.OtherEndpoints(call.Endpoint)
@@ -66,9 +65,9 @@ func (cn *connection) blameDNS(err error) string {
 		endpoints = []string{call.Endpoint}
 		unanswered = unanswered || status.Code(call.Err) == codes.Unavailable
 	}
-	d := nettimeout.System.Slowest(endpoints...)
+	d := dial.System.Slowest(endpoints...)
 	tookMost := d.Took >= cn.commandTimeout*9/10
-	if !unanswered || d.Name == "" || !tookMost && (!d.Unanswered || d.Took < nettimeout.Slow) {
+	if !unanswered || d.Name == "" || !tookMost && (!d.Unanswered || d.Took < dial.Slow) {
 		return ""
 	}
 	return "DNS is slow on this machine: " + doctor.DescribeLookup(d) +
@@ -77,56 +76,56 @@ func (cn *connection) blameDNS(err error) string {
 
 // advise adds advice that depends on the flags, unless err has advice already.
 func (cn *connection) advise(err error) error {
-	if _, advised := errors.AsType[*exit.Advised](err); advised {
+	if _, advised := errors.AsType[*cli.Advised](err); advised {
 		return err
 	}
 	if step := cn.blameDNS(err); step != "" {
-		return exit.Advise(err, step)
+		return cli.Advise(err, step)
 	}
 	if step := cn.suggestLocalMembers(err); step != "" {
-		return exit.Advise(err, step)
+		return cli.Advise(err, step)
 	}
 	call, isCall := errors.AsType[*client.CallError](err)
 	// The client makes only one attempt of some calls, and then does not call permanent.
 	if isCall && status.Code(call.Err) == codes.Unavailable {
-		if done, ok := errors.AsType[*exit.Advised](cn.permanent(call.Endpoint, call.Err)); ok {
+		if done, ok := errors.AsType[*cli.Advised](cn.permanent(call.Endpoint, call.Err)); ok {
 			if err == call {
 				return done
 			}
-			return exit.Advise(err, done.Step)
+			return cli.Advise(err, done.Step)
 		}
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && (!isCall || call.Endpoint == ""):
-		return exit.Advise(err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(cn.endpoints, ",")))
+		return cli.Advise(err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(cn.endpoints, ",")))
 	case errors.Is(err, errs.ErrNoLeader) && cn.user != "":
-		return exit.AdviseDoctor(err, withoutLeader(cn.endpoints)+"; a login with a password needs a leader, even for a serializable read")
+		return cli.AdviseDoctor(err, withoutLeader(cn.endpoints)+"; a login with a password needs a leader, even for a serializable read")
 	case errors.Is(err, errs.ErrNoLeader):
-		return exit.AdviseDoctor(err, withoutLeader(cn.endpoints))
+		return cli.AdviseDoctor(err, withoutLeader(cn.endpoints))
 	case errors.Is(err, errs.ErrUserEmpty) && cn.credentials != "":
-		return exit.Advise(err, "--credentials do not log you in if they belong to a proxy, or if the endpoint is a "+
+		return cli.Advise(err, "--credentials do not log you in if they belong to a proxy, or if the endpoint is a "+
 			"proxy: add --user name:password")
 	case errors.Is(err, errs.ErrUserEmpty) && cn.cert != "":
-		return exit.Advise(err, "authentication is enabled, and the member took no user name from --cert: set --user name:password, or start the member with --client-cert-auth")
+		return cli.Advise(err, "authentication is enabled, and the member took no user name from --cert: set --user name:password, or start the member with --client-cert-auth")
 	case errors.Is(err, errs.ErrUserEmpty):
-		return exit.Advise(err, "authentication is enabled: set --user name:password")
-	case errors.Is(err, errs.ErrAuthFailed) && terminal.FromWindows(cn.user+cn.password):
-		return exit.Advise(err, "--user or --password contains a carriage return or a byte order mark: remove it")
+		return cli.Advise(err, "authentication is enabled: set --user name:password")
+	case errors.Is(err, errs.ErrAuthFailed) && cli.FromWindows(cn.user+cn.password):
+		return cli.Advise(err, "--user or --password contains a carriage return or a byte order mark: remove it")
 	case errors.Is(err, errs.ErrAuthFailed) && strings.Contains(cn.user, ":"):
-		return exit.Advise(err, "with --password, all of --user is the name, including its colon: check both")
+		return cli.Advise(err, "with --password, all of --user is the name, including its colon: check both")
 	case !errors.Is(err, errs.ErrPermissionDenied):
 		return err
 	case cn.user != "":
-		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s`",
+		return cli.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s`",
 			cn.user, keytext.WithFlags(cn.user, "--detail")))
 	case cn.token != "":
-		return exit.Advise(err, "the user of the token has no role that permits this, or does not exist")
+		return cli.Advise(err, "the user of the token has no role that permits this, or does not exist")
 	case cn.credentials != "": // On an open connection, the member refuses revoked credentials with the same error.
-		return exit.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s`. "+
+		return cli.Advise(err, fmt.Sprintf("user %q has no role that permits this: see `user get %s`. "+
 			"Or its --credentials were revoked while this command ran",
 			cn.commonName(), keytext.WithFlags(cn.commonName(), "--detail")))
 	case cn.cert != "":
-		return exit.Advise(err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", cn.commonName()))
+		return cli.Advise(err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", cn.commonName()))
 	}
 	return err
 }
@@ -137,7 +136,7 @@ func (cn *connection) fitToNamespace(ctx context.Context, err error) error {
 	if err == nil || errors.Is(err, context.DeadlineExceeded) && !answeredLastAttempt(err) {
 		return err
 	}
-	if fitted := exit.ForNamespace(err); fitted != nil && cn.hasNamespace(ctx) {
+	if fitted := cli.ForNamespace(err); fitted != nil && cn.hasNamespace(ctx) {
 		return fitted
 	}
 	return err

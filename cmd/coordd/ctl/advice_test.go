@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/testcert"
 )
@@ -48,7 +48,7 @@ func TestAdviceNamesUser(t *testing.T) {
 	} {
 		_, output, code := (&tool{}).runWith(t.Context(), new(net.Dialer).DialContext, "get", "k", "--endpoints", x.endpoint, "--command-timeout", "1m",
 			"--cacert", ca.File, "--cert", bob.CertFile, "--key", bob.KeyFile)
-		if code != exit.Failed || !strings.Contains(output, x.want) {
+		if code != cli.ExitFailed || !strings.Contains(output, x.want) {
 			t.Errorf("exit %d, want %q in\n%s", code, x.want, output)
 		}
 	}
@@ -119,7 +119,7 @@ func TestServerKnowsVariablesOfCommands(t *testing.T) {
 // A member ends the watch of revoked credentials with the same error as that of a user without the role.
 func TestDenialOfCredentialsNamesBothCauses(t *testing.T) {
 	cn := &connection{credentials: t.TempDir()}
-	var advised *exit.Advised
+	var advised *cli.Advised
 	if err := cn.advise(&watchEnded{errs.ErrPermissionDenied}); !errors.As(err, &advised) ||
 		!strings.Contains(advised.Step, "were revoked") || !strings.HasPrefix(advised.Step, `user "" has no role`) {
 		t.Errorf("got %#v", err)

@@ -4,12 +4,12 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // With authentication, a cluster that is rebuilt on new machines admits the voters in its --join, and nobody else.
 func TestRebuildAnnouncesListedVoters(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m5")
 		snapshot := l.path("snapshot.db")

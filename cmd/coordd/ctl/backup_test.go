@@ -7,12 +7,12 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // A voter or a learner that is cut off saves no backups, but one unconfirmed file with its last data.
 func TestBackupsOfCutOffMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, name := range []string{"m3", "learner"} {
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(l *lab) {

@@ -15,16 +15,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/fatal"
-	"github.com/coordd/coordd/cmd/coordd/internal/frozen"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
-	"github.com/coordd/coordd/cmd/coordd/internal/job"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/job"
+	"github.com/coordd/coordd/cmd/coordd/offline"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 func newBackupOpen(s *settings) *cobra.Command {
@@ -48,7 +42,7 @@ func newBackupOpen(s *settings) *cobra.Command {
 			if dash < 0 && len(args) == 1 || dash == 1 && len(args) > 1 {
 				return nil
 			}
-			return exit.Errorf(exit.Arguments, "%s takes an archive, a snapshot or a data directory, "+
+			return cli.Errorf(cli.ExitArguments, "%s takes an archive, a snapshot or a data directory, "+
 				"and optionally -- and a command. Try `%[1]s --help`", cmd.CommandPath())
 		},
 	}
@@ -61,11 +55,11 @@ func newBackupOpen(s *settings) *cobra.Command {
 		}
 		defer catchFatalSignals(cmd)()
 		return from.Copy(cmd, args[0], func(path string) error {
-			started := waiting.BeginUsual(cmd.Context(), "starting the copy")
-			served, err := frozen.Serve(cmd.Context(), path)
+			started := cli.BeginUsualWait(cmd.Context(), "starting the copy")
+			served, err := serveFrozen(cmd.Context(), path)
 			started()
 			if err != nil {
-				return exit.OrInterrupted(cmd.Context(), fmt.Errorf("cannot start the copy: %w", err))
+				return cli.OrInterrupted(cmd.Context(), fmt.Errorf("cannot start the copy: %w", err))
 			}
 			defer served.Node.Close() // Its files are removed next.
 			if len(command) > 0 {
@@ -81,8 +75,8 @@ func newBackupOpen(s *settings) *cobra.Command {
 // that command, and a write to a closed pipe returns an error.
 func catchFatalSignals(cmd *cobra.Command) (stop func()) {
 	ctx, cancel := signal.NotifyContext(cmd.Context(), syscall.SIGQUIT)
-	releaseQuit := fatal.Claim(syscall.SIGQUIT)
-	releasePipe := fatal.Claim(syscall.SIGPIPE)
+	releaseQuit := cli.ClaimSignals(syscall.SIGQUIT)
+	releasePipe := cli.ClaimSignals(syscall.SIGPIPE)
 	cmd.SetContext(ctx)
 	return func() {
 		cancel()
@@ -92,10 +86,10 @@ func catchFatalSignals(cmd *cobra.Command) (stop func()) {
 }
 
 // offerCopy prints how to connect to a copy, and waits for an interrupt.
-func (s *settings) offerCopy(cmd *cobra.Command, served *frozen.Copy) error {
-	err := s.Printer(cmd).Show(output.View{
+func (s *settings) offerCopy(cmd *cobra.Command, served *frozenCopy) error {
+	err := s.Printer(cmd).Show(cli.View{
 		JSON: served,
-		Simple: func(w *output.Lines) {
+		Simple: func(w *cli.Lines) {
 			w.Line("Serving a read-only copy at revision %d. Try in another terminal:", served.Revision)
 			w.Line("  coordd ls %s", keytext.Command("--endpoints", served.Endpoint, "--secret-file", served.SecretFile))
 			w.Line("Interrupt with ^C to stop, and to remove the copy.")
@@ -113,11 +107,11 @@ func (s *settings) offerCopy(cmd *cobra.Command, served *frozen.Copy) error {
 }
 
 // runOnCopy runs a command that is connected to a copy, and returns its exit code as an error.
-func runOnCopy(cmd *cobra.Command, served *frozen.Copy, command []string) error {
+func runOnCopy(cmd *cobra.Command, served *frozenCopy, command []string) error {
 	ctx := cmd.Context()
-	defer interrupt.Postpone(ctx)()
-	terminal.Note(cmd, "Opened a read-only copy at revision %d.", served.Revision)
-	child := childProcess(cmd, command, copyEnvironment(os.Environ(), served.Access))
+	defer cli.PostponeInterrupt(ctx)()
+	cli.Note(cmd, "Opened a read-only copy at revision %d.", served.Revision)
+	child := childProcess(cmd, command, copyEnvironment(os.Environ(), served.frozenAccess))
 	r, err := job.Run(ctx, context.WithoutCancel(ctx), child, job.Limits{
 		ValidUntil: func() time.Time { return time.Now().Add(never) },
 		Linger:     stopTime,
@@ -129,7 +123,7 @@ func runOnCopy(cmd *cobra.Command, served *frozen.Copy, command []string) error 
 	}
 	r.Asked = r.Asked || ctx.Err() != nil
 	if err := served.Node.Err(); err != nil && !r.Asked {
-		terminal.Note(cmd, "Warning: the copy has stopped early: %v", err)
+		cli.Note(cmd, "Warning: the copy has stopped early: %v", err)
 	}
 	if r.Unguarded {
 		return fmt.Errorf("command %q was killed because its parent process has died", command[0])
@@ -139,10 +133,10 @@ func runOnCopy(cmd *cobra.Command, served *frozen.Copy, command []string) error 
 		if r.Code == 0 {
 			return err
 		}
-		terminal.Note(cmd, "Warning: %v", err)
+		cli.Note(cmd, "Warning: %v", err)
 	}
 	if !r.Asked && !served.Used() {
-		terminal.Note(cmd, "Warning: %q has sent no request to the copy, so its result says nothing about the backup. "+
+		cli.Note(cmd, "Warning: %q has sent no request to the copy, so its result says nothing about the backup. "+
 			"It must take the address and the login from its variables.", command[0])
 	}
 	return exitStatus(command[0], r)
@@ -161,7 +155,7 @@ func (s *settings) stayOnCopy() error {
 	if endpoint == "" || !elsewhere && !otherLogin {
 		return nil
 	}
-	return exit.Errorf(exit.Arguments, "this command runs under `coordd backup open`, whose copy has its own address and "+
+	return cli.Errorf(cli.ExitArguments, "this command runs under `coordd backup open`, whose copy has its own address and "+
 		"secret: omit --endpoints, --discovery-srv, --secret-file and --credentials. "+
 		"To use a real cluster, run the command outside, for example after a pipe")
 }
@@ -170,7 +164,7 @@ func (s *settings) stayOnCopy() error {
 var tuningFlag = regexp.MustCompile(`-(timeout|time|bytes)$|^debug$`)
 
 // copyEnvironment returns environ with the address and the login of a copy in place of all others.
-func copyEnvironment(environ []string, to frozen.Access) []string {
+func copyEnvironment(environ []string, to frozenAccess) []string {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(connection).registerConnection(flags)
 	environ = slices.DeleteFunc(environ, func(variable string) bool {

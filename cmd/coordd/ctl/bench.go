@@ -11,9 +11,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/bench"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 func newBench(s *settings) *cobra.Command {
@@ -38,12 +36,12 @@ With -w json, the output is one object with all results, whose times are in seco
 has failed.`,
 		Example:   "  coordd bench put\n  coordd bench get --serializable --rate 0 --clients 100 --connections 10\n  coordd bench watch --watchers 1000 --rate 100 --duration 1m\n  coordd bench mixed --reads 90 -w json > result.json",
 		ValidArgs: bench.Workloads(),
-		Args:      cliargs.Arguments(1, 1, "a workload: "+strings.Join(bench.Workloads(), ", ")),
+		Args:      cli.Arguments(1, 1, "a workload: "+strings.Join(bench.Workloads(), ", ")),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p.Workload = args[0]
 			p.Timeout = s.commandTimeout
 			if err := p.Validate(); err != nil {
-				return exit.With(exit.Arguments, err)
+				return cli.WithExit(cli.ExitArguments, err)
 			}
 			return s.bench(cmd.Context(), p, s.Printer(cmd))
 		},
@@ -68,7 +66,7 @@ has failed.`,
 }
 
 // bench runs a benchmark and prints its report. The plan and errors go to the standard error.
-func (s *settings) bench(ctx context.Context, p bench.Plan, out *output.Printer) error {
+func (s *settings) bench(ctx context.Context, p bench.Plan, out *cli.Printer) error {
 	if err := s.SimpleOrJSON(); err != nil {
 		return err
 	}
@@ -82,14 +80,14 @@ func (s *settings) bench(ctx context.Context, p bench.Plan, out *output.Printer)
 	}
 	report, err := bench.Run(ctx, p, func() (*client.Client, error) { return s.connect() }, show)
 	if report == nil {
-		return s.advise(exit.OrInterrupted(ctx, err))
+		return s.advise(cli.OrInterrupted(ctx, err))
 	}
-	if failed := out.Show(output.View{Simple: func(w *output.Lines) { w.WriteString("\n" + report.String()) }, JSON: report}); failed != nil {
+	if failed := out.Show(cli.View{Simple: func(w *cli.Lines) { w.WriteString("\n" + report.String()) }, JSON: report}); failed != nil {
 		return failed
 	}
 	err = cmp.Or(err, report.Err())
 	if err == nil && ctx.Err() != nil {
-		return exit.ErrInterrupted
+		return cli.ErrInterrupted
 	}
 	return err
 }

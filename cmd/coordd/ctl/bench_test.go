@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/cmd/coordd/bench"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 func TestBench(t *testing.T) {
@@ -28,11 +28,11 @@ func TestBench(t *testing.T) {
 		code int
 		text string
 	}{
-		{"bench", exit.Arguments, "takes a workload: put, get"},
-		{"bench push", exit.Arguments, `no workload "push"`},
-		{"bench put --clients 0", exit.Arguments, "--clients is 0"},
-		{"bench put -w table", exit.Feature, "table not supported"},
-		{"bench txn --txn-ops 1000 --keys 5000 --reads 100", exit.Failed, "too many operations"},
+		{"bench", cli.ExitArguments, "takes a workload: put, get"},
+		{"bench push", cli.ExitArguments, `no workload "push"`},
+		{"bench put --clients 0", cli.ExitArguments, "--clients is 0"},
+		{"bench put -w table", cli.ExitFeature, "table not supported"},
+		{"bench txn --txn-ops 1000 --keys 5000 --reads 100", cli.ExitFailed, "too many operations"},
 	} {
 		if out, errOut, code := tl.run(t.Context(), "", strings.Fields(test.args)...); code != test.code || !strings.Contains(errOut, test.text) {
 			t.Errorf("%s: exit code %d, want %d and %q:\n%s%s", test.args, code, test.code, test.text, out, errOut)

@@ -11,9 +11,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/fanout"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/fanout"
 )
 
 // calls gives each of a series of calls its own --command-timeout. Only one goroutine may use it.
@@ -59,8 +58,8 @@ func (cn *connection) series(ctx context.Context, cmd *cobra.Command, do func(*c
 }
 
 // runSeries is like run, but the default of --command-timeout applies to each call.
-func (s *settings) runSeries(cmd *cobra.Command, do func(*calls, *client.Client, *output.Printer) error) error {
-	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+func (s *settings) runSeries(cmd *cobra.Command, do func(*calls, *client.Client, *cli.Printer) error) error {
+	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 		return s.series(ctx, cmd, func(calls *calls) error { return do(calls, c, p) })
 	})
 }
@@ -70,7 +69,7 @@ func readEach[R any](
 	c *calls, objects string, names []string, read func(context.Context, string) (R, error), use func(string, R) error,
 ) error {
 	c.end()
-	progress, done := terminal.NewCount(c.cmd, objects+" read"), int64(0)
+	progress, done := cli.NewCount(c.cmd, objects+" read"), int64(0)
 	defer progress.End()
 	if c.quiet {
 		progress.Out = nil

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // maxCompletions is the maximum number of values that the shell gets.

@@ -14,11 +14,9 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/bench"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // load is a size of the checks perf and datascale. The loads are those of etcdctl.
@@ -69,7 +67,7 @@ func (f *loadFlags) load() (load, error) {
 	if l, ok := loads[cmp.Or(names[size], size)]; ok {
 		return l, nil
 	}
-	return load{}, exit.Errorf(exit.Feature, "unknown load %q; use one of %s", f.size, strings.Join(slices.Sorted(maps.Keys(loads)), ", "))
+	return load{}, cli.Errorf(cli.ExitFeature, "unknown load %q; use one of %s", f.size, strings.Join(slices.Sorted(maps.Keys(loads)), ", "))
 }
 
 func newCheckPerf(s *settings) *cobra.Command {
@@ -81,7 +79,7 @@ func newCheckPerf(s *settings) *cobra.Command {
 			"more than 0.5 s, or if their times vary by more than 0.1 s. The loads s, m, l and xl are 150, 1000, 8000 and 15000 writes\n" +
 			"a second.",
 		Example: "  coordd check perf --load m",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := f.load()
 			if err != nil {
@@ -154,7 +152,7 @@ func (s *settings) judge(cmd *cobra.Command, results []result) error {
 		fmt.Fprintln(w, word[good]) // error ignored: the exit code has the result, too
 	}
 	if !good {
-		return &exit.Error{Code: exit.Failed}
+		return &cli.Error{Code: cli.ExitFailed}
 	}
 	return nil
 }
@@ -171,16 +169,16 @@ func (f *loadFlags) write(cmd *cobra.Command, s *settings, p bench.Plan) (*bench
 	p.TxnOps = 1
 	p.Watchers = 1
 	if err := p.Validate(); err != nil {
-		return nil, exit.With(exit.Arguments, err)
+		return nil, cli.WithExit(cli.ExitArguments, err)
 	}
-	shown, written := terminal.NewKeyProgress(cmd, "written"), int64(0)
+	shown, written := cli.NewKeyProgress(cmd, "written"), int64(0)
 	report, err := bench.Run(ctx, p, func() (*client.Client, error) { return s.connect() }, func(i bench.Interval) {
 		written += i.Operations
 		shown.Update(written, int64(p.Duration.Seconds())*int64(p.Rate))
 	})
 	shown.End()
 	if err != nil || ctx.Err() != nil {
-		return nil, s.advise(exit.OrInterrupted(ctx, cmp.Or(err, ctx.Err())))
+		return nil, s.advise(cli.OrInterrupted(ctx, cmp.Or(err, ctx.Err())))
 	}
 	return report, f.cleanUp(cmd, s)
 }
@@ -230,5 +228,5 @@ func newCheck(s *settings) *cobra.Command {
 	for _, c := range live {
 		s.register(c.PersistentFlags())
 	}
-	return cliargs.Group("check", "Check files for damage, and the speed and memory of a cluster", append(live, s.offline(offline.NewCheckData(s.forFiles())))...)
+	return cli.GroupCommand("check", "Check files for damage, and the speed and memory of a cluster", append(live, s.offline(offline.NewCheckData(s.forFiles())))...)
 }

@@ -18,13 +18,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/bench"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // scaleValue is the size of the values of the check datascale.
@@ -38,17 +35,17 @@ func newCheckDataScale(s *settings) *cobra.Command {
 		Long: "Writes keys with values of 1 KiB, prints by how much the memory of the first member in --endpoints has grown, and\n" +
 			"deletes the keys. The loads s, m, l and xl are 10000, 100000, 1000000 and 3000000 keys.",
 		Example: "  coordd check datascale --load m --auto-compact",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := f.load()
 			if err != nil {
 				return err
 			}
 			if f.prefix == "" {
-				return exit.Errorf(exit.Arguments, "--prefix is empty: the check needs keys of its own")
+				return cli.Errorf(cli.ExitArguments, "--prefix is empty: the check needs keys of its own")
 			}
 			s.endpoints = s.endpoints[:1]
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				s.endpoints = c.Endpoints() // in the form for calls
 				first, cancel := context.WithTimeout(ctx, s.commandTimeout)
 				defer cancel()
@@ -75,7 +72,7 @@ func newCheckDataScale(s *settings) *cobra.Command {
 func (f *loadFlags) unused(ctx context.Context, c *client.Client) error {
 	found, err := c.Get(ctx, f.prefix, client.WithPrefix(), client.WithCountOnly())
 	if err == nil && found.Count > 0 {
-		err = exit.Errorf(exit.Input, "prefix %q has keys: delete them with `del --prefix` first, or choose another --prefix", f.prefix)
+		err = cli.Errorf(cli.ExitInput, "prefix %q has keys: delete them with `del --prefix` first, or choose another --prefix", f.prefix)
 	}
 	return err
 }
@@ -122,7 +119,7 @@ func (f *loadFlags) scale(cmd *cobra.Command, s *settings, c *client.Client, l l
 
 // clear deletes the keys of a check, also after an interrupt. It returns the error of the check, or else its own.
 func (f *loadFlags) clear(cmd *cobra.Command, c *client.Client, keys int, limit time.Duration, failed error) error {
-	shown := terminal.NewKeyProgress(cmd, "deleted")
+	shown := cli.NewKeyProgress(cmd, "deleted")
 	err := bench.Delete(context.WithoutCancel(cmd.Context()), c, f.prefix, limit, func(n int64) { shown.Update(n, int64(keys)) })
 	shown.End()
 	if err != nil && failed != nil {
@@ -136,9 +133,9 @@ func showWritten(cmd *cobra.Command, written *atomic.Int64, keys int64) (end fun
 	ctx, cancel := context.WithCancel(context.Background())
 	var showing sync.WaitGroup
 	showing.Go(func() {
-		shown := terminal.NewKeyProgress(cmd, "written")
+		shown := cli.NewKeyProgress(cmd, "written")
 		defer shown.End()
-		for backoff.Sleep(ctx, terminal.ProgressPause) == nil {
+		for clock.Sleep(ctx, cli.ProgressPause) == nil {
 			shown.Update(written.Load(), keys)
 		}
 	})

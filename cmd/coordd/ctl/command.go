@@ -13,10 +13,8 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
-	"github.com/coordd/coordd/cmd/coordd/internal/job"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/job"
 )
 
 // stopTime is the time that a command has for ending after it was asked to. Then it is killed.
@@ -48,7 +46,7 @@ func cannotRun(command []string, err error) error {
 	if e, ok := errors.AsType[*exec.Error](err); ok {
 		err = e.Err // without the name, which the text below has
 	}
-	return exit.Errorf(exit.IO, "cannot run command %q: %w", command[0], err)
+	return cli.Errorf(cli.ExitIO, "cannot run command %q: %w", command[0], err)
 }
 
 // childProcess prepares a command that has the standard streams of cmd.
@@ -56,8 +54,8 @@ func childProcess(cmd *cobra.Command, command, environ []string) *exec.Cmd {
 	c := exec.Command(command[0], command[1:]...)
 	c.Env = environ
 	c.Stdin = cmd.InOrStdin()
-	c.Stdout = interrupt.Unwrap(cmd.OutOrStdout())
-	c.Stderr = interrupt.Unwrap(cmd.ErrOrStderr())
+	c.Stdout = cli.UnwrapWriter(cmd.OutOrStdout())
+	c.Stderr = cli.UnwrapWriter(cmd.ErrOrStderr())
 	c.WaitDelay = stopTime
 	return c
 }
@@ -71,11 +69,11 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 	linger time.Duration,
 ) error {
 	if ctx.Err() != nil {
-		return exit.OrInterrupted(ctx, ctx.Err())
+		return cli.OrInterrupted(ctx, ctx.Err())
 	} else if held.Err() != nil {
 		return lost(context.Cause(held))
 	}
-	defer interrupt.Postpone(ctx)() // the job has its own time to end
+	defer cli.PostponeInterrupt(ctx)() // the job has its own time to end
 	c := childProcess(cmd, command, append(os.Environ(), env...))
 	limits := job.Limits{
 		ValidUntil: validUntil,
@@ -106,7 +104,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		if r.Code == 0 && linger > 0 || !r.Cut {
 			return err
 		}
-		terminal.Note(cmd, "Warning: %v", err)
+		cli.Note(cmd, "Warning: %v", err)
 	}
 	return exitStatus(command[0], r)
 }
@@ -129,9 +127,9 @@ func exitStatus(name string, r job.Result) error {
 	case r.Code == 0:
 		return nil
 	case r.Signal != 0 && r.Killed:
-		return exit.Errorf(r.Code, "command %q was killed: %w", name, errStubborn)
+		return cli.Errorf(r.Code, "command %q was killed: %w", name, errStubborn)
 	case r.Signal == 0 || r.Asked || r.Signal == syscall.SIGPIPE:
-		return &exit.Error{Code: r.Code}
+		return &cli.Error{Code: r.Code}
 	}
-	return exit.Errorf(r.Code, "command %q was ended by a signal: %v", name, r.Signal)
+	return cli.Errorf(r.Code, "command %q was ended by a signal: %v", name, r.Signal)
 }

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestCompactionFindsItsRevision(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		l.settle()
@@ -21,17 +21,17 @@ func TestCompactionFindsItsRevision(t *testing.T) {
 		l.want("compaction"+at, 0, "compacted revision 3")
 		l.want("compaction"+at, 0, "revision 3 is compacted already")
 		l.want("get k --rev 3", 0, "k b")
-		l.want("get k --rev 2", exit.Failed, "compacted")
+		l.want("get k --rev 2", cli.ExitFailed, "compacted")
 
 		l.want("compaction --now --physical", 0, "compacted revision 4")
 		l.want("compaction --now", 0, "revision 4 is compacted already")
 		l.want("compaction --now -w json", 0, `"revision":4`)
-		l.want("compaction 4", exit.Failed, "has been compacted")
-		l.want("get k --rev 3", exit.Failed, "compacted")
+		l.want("compaction 4", cli.ExitFailed, "has been compacted")
+		l.want("get k --rev 3", cli.ExitFailed, "compacted")
 
-		l.want("compaction", exit.Arguments, "a revision, --now or --at")
+		l.want("compaction", cli.ExitArguments, "a revision, --now or --at")
 		for _, flags := range []string{" 4 --now", " 4" + at, " --now" + at} {
-			l.want("compaction"+flags, exit.Arguments, "only one")
+			l.want("compaction"+flags, cli.ExitArguments, "only one")
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // completionTime is the longest time that the shell waits for values from the cluster.
@@ -64,7 +64,7 @@ func (s *settings) complete(c *cobra.Command, path string) {
 		c.ValidArgsFunction = s.completeWith(completions()[path]...)
 	}
 	for name, f := range map[string]cobra.CompletionFunc{
-		"write-out": cobra.FixedCompletions(output.Formats, cobra.ShellCompDirectiveNoFileComp),
+		"write-out": cobra.FixedCompletions(cli.Formats, cobra.ShellCompDirectiveNoFileComp),
 		"endpoints": s.completeEndpoints,
 	} {
 		if c.PersistentFlags().Lookup(name) != nil {

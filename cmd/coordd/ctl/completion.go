@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // shells are the shells for which there are completion scripts.
@@ -31,7 +31,7 @@ Then start a new shell.`, "NAME", program),
 		DisableFlagsInUseLine: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || !slices.Contains(shells, args[0]) {
-				return exit.Errorf(exit.Arguments, "%s completion takes one of %s", program, strings.Join(shells, ", "))
+				return cli.Errorf(cli.ExitArguments, "%s completion takes one of %s", program, strings.Join(shells, ", "))
 			}
 			return nil
 		},

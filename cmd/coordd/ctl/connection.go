@@ -11,11 +11,10 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/spelling"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/secret"
 )
 
 // connection describes how to reach one cluster, and as which user. It creates clients, and adds advice to their
@@ -41,8 +40,8 @@ type connection struct {
 
 	// secret is the opened secretFile, or nil.
 	secret *secret.Source
-	files  usertext.Files  // reads cert, key and ca
-	extra  []client.Option // are applied after the options from the flags
+	files  userfile.TextFiles // reads cert, key and ca
+	extra  []client.Option    // are applied after the options from the flags
 }
 
 // registerConnection adds the flags of the connection to f.
@@ -78,7 +77,7 @@ const never = 10 * 365 * 24 * time.Hour
 // for etcdctl.
 func (cn *connection) checkTimes() error {
 	if cn.commandTimeout <= 0 {
-		return exit.Errorf(exit.Arguments, "--command-timeout is %v: it must be greater than 0, such as 5s", cn.commandTimeout)
+		return cli.Errorf(cli.ExitArguments, "--command-timeout is %v: it must be greater than 0, such as 5s", cn.commandTimeout)
 	}
 	const grpcDefault = 20 * time.Second
 	if cn.dialTimeout <= 0 {
@@ -100,10 +99,10 @@ func (cn *connection) discover(ctx context.Context, r discovery.Resolver) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, cn.commandTimeout)
 	defer cancel()
-	defer waiting.Begin(ctx, "waiting for the SRV records of "+cn.srv)()
+	defer cli.BeginWait(ctx, "waiting for the SRV records of "+cn.srv)()
 	found, err := discovery.Endpoints(ctx, r, cn.srv, cn.srvName, cn.insecureSRV)
 	if err != nil {
-		return exit.Errorf(exit.Arguments, "--discovery-srv: %w", err)
+		return cli.Errorf(cli.ExitArguments, "--discovery-srv: %w", err)
 	}
 	cn.endpoints = found
 	return nil
@@ -152,15 +151,15 @@ func (cn *connection) connectWithoutLogin(endpoints []string, more ...client.Opt
 		opts = append(opts, tls)
 	}
 	if endpoints, err = spelling.Endpoints(endpoints); err != nil {
-		return nil, exit.With(exit.Arguments, err)
+		return nil, cli.WithExit(cli.ExitArguments, err)
 	}
 	opts = append(opts, more...)
 	c, err := client.New(endpoints, append(opts, cn.extra...)...)
 	if errors.Is(err, client.ErrNoEndpoints) {
-		err = exit.Advise(err, "set --endpoints to the addresses of members")
+		err = cli.Advise(err, "set --endpoints to the addresses of members")
 	}
 	if err != nil {
-		return nil, exit.With(exit.Arguments, err)
+		return nil, cli.WithExit(cli.ExitArguments, err)
 	}
 	return c, nil
 }

@@ -27,12 +27,10 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/protocol"
-	"github.com/coordd/coordd/internal/operator/console"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/console"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/protocol"
 )
 
 func newConsole(s *settings) *cobra.Command {
@@ -46,18 +44,18 @@ func newConsole(s *settings) *cobra.Command {
 		Example: "  coordd console --endpoints m1:2379 --secret-file cluster.secret\n" +
 			"  coordd console --endpoints m1:2379 --credentials alice/\n" +
 			"  coordd console --endpoints https://m1:2379 --cacert ca.pem --cert alice.pem --key alice-key.pem",
-		Args: cliargs.Arguments(0, 0, "no arguments"),
+		Args: cli.Arguments(0, 0, "no arguments"),
 	}
 	cmd.Flags().Uint16Var(&port, "port", 0, "port on 127.0.0.1; 0 for any free one")
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "refuse all changes")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+		return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 			if err := s.tryConsole(ctx, c); err != nil {
 				return err
 			}
 			ln, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(int(port)))
 			if err != nil {
-				return exit.Errorf(exit.Arguments, "cannot serve the console: %w; choose another --port, or omit it", err)
+				return cli.Errorf(cli.ExitArguments, "cannot serve the console: %w; choose another --port, or omit it", err)
 			}
 			defer ln.Close() // error ignored: the server may have closed it
 			conn := &steadyActivity{ClientConnInterface: s.consoleConn(c.Conn()), client: c}
@@ -106,7 +104,7 @@ func (cn *connection) userName() string {
 		return cn.user
 	}
 	rest, _ := cn.files.Read(cn.cert) // connect has reported errors
-	for block, rest := pem.Decode(usertext.PEM(rest)); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode(userfile.PEM(rest)); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 			return cert.Subject.CommonName
 		}
@@ -116,7 +114,7 @@ func (cn *connection) userName() string {
 
 // fixedToken returns the token of --auth-jwt-token.
 func (cn *connection) fixedToken() string {
-	return strings.TrimSpace(string(usertext.Decode([]byte(cn.token))))
+	return strings.TrimSpace(string(userfile.DecodeText([]byte(cn.token))))
 }
 
 // credentialedConn adds the credentials of the command line to the calls on the connection of a client.

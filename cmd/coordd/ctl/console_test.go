@@ -10,10 +10,10 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/secret"
 )
 
 // The connection of the console logs in when authentication is enabled, and when its token has ended.

@@ -17,25 +17,21 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/secret/credfiles"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/spelling"
+	"github.com/coordd/coordd/pkg/userfile"
+	"github.com/coordd/coordd/protocol/errtext"
+	"github.com/coordd/coordd/secret"
 )
 
 // issuing is a run of the command credentials.
 type issuing struct {
 	s             *settings
 	cmd           *cobra.Command
-	account       account
-	order         credfiles.Order
+	account       userAccount
+	order         secret.FolderOrder
 	out, validFor string
 	revoke, list  bool
 	beforeAuth    bool
@@ -71,7 +67,7 @@ If members present their own certificates to clients, set --cacert. Its CAs are 
 		if i.list && len(args) == 0 {
 			return nil
 		}
-		return cliargs.Arguments(1, 1, "the name of a user")(cmd, args)
+		return cli.Arguments(1, 1, "the name of a user")(cmd, args)
 	}
 	f.BoolVar(&i.list, "list", false, "print the credentials that members have seen or refused")
 	f.StringVar(&i.out, "out", "", "folder for the files")
@@ -94,19 +90,19 @@ If members present their own certificates to clients, set --cacert. Its CAs are 
 			return err
 		}
 		if i.list {
-			return exit.OrInterrupted(cmd.Context(), i.listSeen(cmd.Context(), s.Printer(cmd)))
+			return cli.OrInterrupted(cmd.Context(), i.listSeen(cmd.Context(), s.Printer(cmd)))
 		}
 		if i.onlyRevokes() {
 			return s.run(cmd, i.revokeAll)
 		}
 		if err := i.completeOrder(); err != nil {
-			return exit.With(exit.Arguments, err)
+			return cli.WithExit(cli.ExitArguments, err)
 		}
 		err := s.follow(cmd, i.issue)
 		if err != nil && i.revoked {
-			terminal.Warn(cmd, "the earlier credentials are revoked, so the program cannot connect until you issue new ones.")
+			cli.Warn(cmd, "the earlier credentials are revoked, so the program cannot connect until you issue new ones.")
 		} else if err != nil && i.revoke {
-			terminal.Warn(cmd, "the revocation is not confirmed. To revoke at once, repeat the command without --out.")
+			cli.Warn(cmd, "the revocation is not confirmed. To revoke at once, repeat the command without --out.")
 		}
 		return err
 	}
@@ -119,25 +115,25 @@ func (i *issuing) checkFlags() error {
 	changed := func(names ...string) bool { return slices.ContainsFunc(names, i.cmd.Flags().Changed) }
 	switch name := i.account.name; {
 	case i.list && (name != "" || changed("out", "prefix", "read-only", "role", "valid-for", "proxy", "revoke", "before-auth")):
-		return exit.Errorf(exit.Arguments, "--list takes no name, and no flag for issuing or revoking")
+		return cli.Errorf(cli.ExitArguments, "--list takes no name, and no flag for issuing or revoking")
 	case i.list:
 		return nil
 	case name == "list" && !i.revoke && i.out == "":
-		return exit.Errorf(exit.Arguments, "to print the credentials that members have seen, write --list; for a user of this name, name a folder with --out")
+		return cli.Errorf(cli.ExitArguments, "to print the credentials that members have seen, write --list; for a user of this name, name a folder with --out")
 	case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		return exit.Errorf(exit.Arguments, "%q cannot be the name in a certificate: use a word, such as shop", name)
+		return cli.Errorf(cli.ExitArguments, "%q cannot be the name in a certificate: use a word, such as shop", name)
 	case i.onlyRevokes() && changed("prefix", "read-only", "role", "valid-for", "proxy", "before-auth"):
-		return exit.Errorf(exit.Arguments, "--revoke takes only the name, unless you add --out to issue new credentials")
+		return cli.Errorf(cli.ExitArguments, "--revoke takes only the name, unless you add --out to issue new credentials")
 	case i.onlyRevokes():
 		return nil
 	case i.s.secret == nil:
-		return exit.Errorf(exit.Arguments, "only the secret of the cluster can issue credentials: set --secret-file")
+		return cli.Errorf(cli.ExitArguments, "only the secret of the cluster can issue credentials: set --secret-file")
 	case i.out == "" || i.out == "-":
-		return exit.Errorf(exit.Arguments, "name a folder for the files with --out")
+		return cli.Errorf(cli.ExitArguments, "name a folder for the files with --out")
 	case changed("proxy") && len(i.order.Hosts) == 0:
-		return exit.Errorf(exit.Arguments, "--proxy needs the host names or addresses at which clients reach the proxy")
+		return cli.Errorf(cli.ExitArguments, "--proxy needs the host names or addresses at which clients reach the proxy")
 	case changed("proxy") && changed("prefix", "read-only", "role"):
-		return exit.Errorf(exit.Arguments, "a proxy has no rights, since its clients log in themselves: omit --prefix, --read-only and --role")
+		return cli.Errorf(cli.ExitArguments, "a proxy has no rights, since its clients log in themselves: omit --prefix, --read-only and --role")
 	}
 	return i.account.checkFlags(i.cmd)
 }
@@ -154,7 +150,7 @@ func (i *issuing) completeOrder() error {
 	if err := secret.CheckPath(i.out); err != nil {
 		return err
 	}
-	i.out = cliargs.ReadPath(i.cmd, i.out)
+	i.out = cli.ReadPath(i.cmd, i.out)
 	o.Set = i.s.secret.Set()
 	o.Kind = secret.KindUser
 	o.Expiry = time.Now().Add(validFor).UTC().Truncate(time.Second)
@@ -171,21 +167,21 @@ func (i *issuing) completeOrder() error {
 	if err != nil {
 		return err
 	}
-	if o.Authorities, err = usertext.Certificates(content); err != nil {
+	if o.Authorities, err = userfile.Certificates(content); err != nil {
 		return fmt.Errorf("--cacert %s %w", i.s.ca, err)
 	}
 	return nil
 }
 
-func (i *issuing) revokeAll(ctx context.Context, c *client.Client, p *output.Printer) error {
+func (i *issuing) revokeAll(ctx context.Context, c *client.Client, p *cli.Printer) error {
 	name := i.account.name
 	revoked, err := c.Users().RevokeCredentials(ctx, name)
 	if err != nil {
 		return asRoot(err, "credentials")
 	}
-	return p.Show(output.View{
+	return p.Show(cli.View{
 		JSON: map[string]any{"user": name, "revoked": revoked},
-		Simple: func(w *output.Lines) {
+		Simple: func(w *cli.Lines) {
 			if revoked {
 				w.Line("Revoked all certificates of %s. The user keeps its roles, and its password if it has one.", name)
 			} else {
@@ -196,12 +192,12 @@ func (i *issuing) revokeAll(ctx context.Context, c *client.Client, p *output.Pri
 }
 
 // issue writes the folder. Each step has its own timeout, since a silent member delays several of them.
-func (i *issuing) issue(ctx context.Context, c *client.Client, p *output.Printer) error {
-	old, err := credfiles.Read(i.out)
+func (i *issuing) issue(ctx context.Context, c *client.Client, p *cli.Printer) error {
+	old, err := secret.ReadFile(i.out)
 	if err != nil {
-		return exit.Errorf(exit.IO, "cannot use --out: %w", err)
+		return cli.Errorf(cli.ExitIO, "cannot use --out: %w", err)
 	}
-	var next credfiles.Folder
+	var next secret.Folder
 	for _, step := range []func(*calls) error{
 		func(calls *calls) error { return i.checkCluster(calls.next()) },
 		func(calls *calls) error { return i.checkFolder(calls.next(), c, old) },
@@ -226,14 +222,14 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *output.Printer
 		}
 	}
 	if err := next.Write(); err != nil {
-		return exit.Advise(exit.With(exit.IO, err), "correct that, and repeat the command")
+		return cli.Advise(cli.WithExit(cli.ExitIO, err), "correct that, and repeat the command")
 	}
 	if len(old.OtherAuthorities()) > 0 && len(next.OtherAuthorities()) == 0 {
-		terminal.Warn(i.cmd, "ca.pem no longer has the CA of --cacert. "+
+		cli.Warn(i.cmd, "ca.pem no longer has the CA of --cacert. "+
 			"Repeat that flag if a member still presents its own certificate.")
 	}
 	if offline.SameFile(filepath.Dir(i.s.secretFile), i.out) {
-		terminal.Warn(i.cmd, "the folder also has the secret, which makes its holder root. Give only the .pem files to the program.")
+		cli.Warn(i.cmd, "the folder also has the secret, which makes its holder root. Give only the .pem files to the program.")
 	}
 	return i.report(p, next)
 }
@@ -247,7 +243,7 @@ func (i *issuing) checkCluster(ctx context.Context) error {
 	}
 	warnings, err := compareSecrets(d, i.order.Set)
 	for _, w := range warnings {
-		terminal.Warn(i.cmd, w)
+		cli.Warn(i.cmd, w)
 	}
 	return err
 }
@@ -264,7 +260,7 @@ func (i *issuing) checkAuthentication(ctx context.Context, c *client.Client) err
 	if !i.open || i.beforeAuth || i.renews || isRoot {
 		return nil
 	}
-	return exit.Advise(errors.New("authentication is off, so the credentials would permit everything"),
+	return cli.Advise(errors.New("authentication is off, so the credentials would permit everything"),
 		"nothing was changed: enable authentication first; if programs without credentials still use the cluster, "+
 			"add --before-auth, and enable it afterwards (docs/secret.md#move-a-cluster-to-a-secret)")
 }
@@ -278,31 +274,31 @@ func compareSecrets(d *coorddpb.DescribeResponse, set *secret.Set) (warnings []s
 		case m.Report == nil:
 			warnings = append(warnings, fmt.Sprintf("member %s did not answer. It accepts the credentials only if it has the secret %s.", name, offline.NewestID(set)))
 		case other >= 0:
-			return nil, exit.Advise(fmt.Errorf("member %s has the secret %s, which --secret-file lacks", name, has[other]),
+			return nil, cli.Advise(fmt.Errorf("member %s has the secret %s, which --secret-file lacks", name, has[other]),
 				"nothing was changed: use the newest secret file, and copy it to all members first")
 		case !slices.Contains(has, offline.NewestID(set)):
-			return nil, exit.Advise(fmt.Errorf("member %s lacks the secret %s, and would refuse the credentials", name, offline.NewestID(set)),
+			return nil, cli.Advise(fmt.Errorf("member %s lacks the secret %s, and would refuse the credentials", name, offline.NewestID(set)),
 				"nothing was changed: copy the secret file to all members first")
 		}
 	}
 	return warnings, nil
 }
 
-func (i *issuing) checkFolder(ctx context.Context, c *client.Client, old credfiles.Folder) (err error) {
+func (i *issuing) checkFolder(ctx context.Context, c *client.Client, old secret.Folder) (err error) {
 	i.order.Generation, err = c.Users().Generation(ctx, i.order.User)
 	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
 		return err
 	}
 	i.renews = i.order.Generation != ""
 	if err := old.Check(i.order); err != nil {
-		return exit.Advise(err, "nothing was changed: choose another --out, or move the files away if nobody needs them")
+		return cli.Advise(err, "nothing was changed: choose another --out, or move the files away if nobody needs them")
 	}
 	return nil
 }
 
 // try makes a call with new credentials, as their program would. It marks the certificate as a trial,
 // or doctor would conclude that the program has got them.
-func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
+func (i *issuing) try(ctx context.Context, f secret.Folder) error {
 	trial := i.order
 	trial.Trial = true
 	f, err := f.Renew(trial)
@@ -342,16 +338,16 @@ func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
 	case errtext.Invalid:
 		step = "use one of the member's names in --endpoints, or add this one to its --tls-san"
 	}
-	return exit.Advise(fmt.Errorf("the new credentials do not work: %w", err), "no file was written: "+step)
+	return cli.Advise(fmt.Errorf("the new credentials do not work: %w", err), "no file was written: "+step)
 }
 
-func (i *issuing) report(p *output.Printer, written credfiles.Folder) error {
+func (i *issuing) report(p *cli.Printer, written secret.Folder) error {
 	o, rights := i.order, i.account.rights()
 	if o.Kind == secret.KindProxy {
 		rights = "none, as a proxy at " + strings.Join(o.Hosts, ", ")
 	} else if rights == "" {
 		rights = "none"
-		terminal.Warn(i.cmd, "the user may use no key. Unless it is for a gateway, repeat the command with --prefix or --role.")
+		cli.Warn(i.cmd, "the user may use no key. Unless it is for a gateway, repeat the command with --prefix or --role.")
 	}
 	if i.open {
 		rights = "everything, because authentication is off; after `coordd auth enable`: " + rights
@@ -366,9 +362,9 @@ func (i *issuing) report(p *output.Printer, written credfiles.Folder) error {
 	if i.revoke {
 		result["revoked"] = i.revoked
 	}
-	return p.Show(output.View{
+	return p.Show(cli.View{
 		JSON: result,
-		Simple: func(w *output.Lines) {
+		Simple: func(w *cli.Lines) {
 			w.Line("Wrote the credentials of %s to %s", o.User, i.out)
 			w.Line("Rights:  %s", rights)
 			w.Line("Secret:  %s", offline.NewestID(o.Set))

@@ -9,10 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/secret"
 )
 
 // seenCredentials is a line of credentials --list.
@@ -25,18 +23,18 @@ type seenCredentials struct {
 }
 
 // listSeen prints the credentials that members have seen or refused.
-func (i *issuing) listSeen(ctx context.Context, p *output.Printer) error {
+func (i *issuing) listSeen(ctx context.Context, p *cli.Printer) error {
 	d, err := i.s.describeMerged(ctx)
 	if err != nil {
 		return err
 	} else if d.Restricted {
-		return exit.Advise(errs.ErrPermissionDenied, "the list of credentials needs the role root")
+		return cli.Advise(errs.ErrPermissionDenied, "the list of credentials needs the role root")
 	}
 	result := map[string]any{}
 	for _, m := range d.Members {
 		if gap := credentialsGap(m.Report); gap != "" {
 			name := cmp.Or(m.Member.GetName(), fmt.Sprintf("%x", m.Member.GetID()))
-			terminal.Warn(i.cmd, "member "+name+" "+gap+".")
+			cli.Warn(i.cmd, "member "+name+" "+gap+".")
 			result["incomplete"] = true
 		}
 	}
@@ -50,9 +48,9 @@ func (i *issuing) listSeen(ctx context.Context, p *output.Printer) error {
 	}
 	slices.SortStableFunc(all, func(a, b seenCredentials) int { return cmp.Compare(a.User, b.User) })
 	result["credentials"] = all
-	return p.Show(output.View{
+	return p.Show(cli.View{
 		JSON: result,
-		Simple: func(w *output.Lines) {
+		Simple: func(w *cli.Lines) {
 			rows := [][]string{{"USER", "SECRET", "EXPIRES", "LAST USE", "STATE"}}
 			for _, s := range all {
 				rows = append(rows, []string{s.User, s.Secret, s.Expires.Format(time.RFC3339), s.LastUse.Format(time.RFC3339), s.State})

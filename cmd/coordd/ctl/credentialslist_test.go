@@ -11,9 +11,9 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/secret"
 )
 
 // fixedDescription is a server that always sends the same description.

@@ -12,17 +12,15 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/forming/ask"
 )
 
 // settings has the flags that all commands share.
 type settings struct {
-	output.Flags
+	cli.OutputFlags
 	connection
 
 	issues bool                             // the command needs the secret itself
@@ -70,7 +68,7 @@ func commands(s *settings) []*cobra.Command {
 	}
 	for _, c := range list {
 		s.complete(c, c.Name())
-		cliargs.ReadAsTyped(c)
+		cli.ReadAsTyped(c)
 		if slices.Contains(etcdCommands, c.Name()) {
 			keepRawInPipes(c, "etcdctl "+c.Name())
 		}
@@ -114,7 +112,7 @@ func (s *settings) offline(c *cobra.Command) *cobra.Command {
 
 // forFiles returns the settings for the commands of package offline.
 func (s *settings) forFiles() *offline.Settings {
-	return &offline.Settings{Flags: &s.Flags, Lookup: s.lookup, PeerNetwork: s.peers}
+	return &offline.Settings{OutputFlags: &s.OutputFlags, Lookup: s.lookup, PeerNetwork: s.peers}
 }
 
 // prepare sets the common properties of a command and its sub-commands.
@@ -128,9 +126,9 @@ func prepare(c *cobra.Command) {
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if c.Name() == "open" && c.Flags().NArg() > 1 {
-			return exit.With(exit.Arguments, exit.Advise(err, "write -- between the source and the command"))
+			return cli.WithExit(cli.ExitArguments, cli.Advise(err, "write -- between the source and the command"))
 		}
-		return exit.With(exit.Arguments, cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err))
+		return cli.WithExit(cli.ExitArguments, cli.AdviseFlag(c.Flags(), c.CommandPath(), err))
 	})
 	for _, sub := range c.Commands() {
 		prepare(sub)
@@ -210,22 +208,22 @@ func (s *settings) fromEnvironment(f *pflag.FlagSet) error {
 		}
 		if name, value := s.variable(flag.Name); value != "" && !slices.Contains(overruled, flag.Name) {
 			if err := f.Set(flag.Name, value); err != nil {
-				failed = exit.Errorf(exit.Arguments, "environment variable %s: %w", name, err)
+				failed = cli.Errorf(cli.ExitArguments, "environment variable %s: %w", name, err)
 			}
 		}
 	})
 	if failed != nil {
 		return failed
 	}
-	if !slices.Contains(output.Formats, s.Format) {
-		return exit.Errorf(exit.Feature, "unknown output format %q; use simple, json, fields, table or protobuf", s.Format)
+	if !slices.Contains(cli.Formats, s.Format) {
+		return cli.Errorf(cli.ExitFeature, "unknown output format %q; use simple, json, fields, table or protobuf", s.Format)
 	}
-	return cliargs.TrimLists(f)
+	return cli.TrimLists(f)
 }
 
 // run calls do with a client and a context that ends after --command-timeout.
-func (s *settings) run(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *output.Printer) error) error {
-	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+func (s *settings) run(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *cli.Printer) error) error {
+	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
 		defer cancel()
 		defer s.awaitOutput(ctx, p)()
@@ -234,8 +232,8 @@ func (s *settings) run(cmd *cobra.Command, do func(ctx context.Context, c *clien
 }
 
 // call is like run, and prints the view that do returns. After an error, the view is ignored.
-func (s *settings) call(cmd *cobra.Command, do func(ctx context.Context, c *client.Client) (output.View, error)) error {
-	return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+func (s *settings) call(cmd *cobra.Command, do func(ctx context.Context, c *client.Client) (cli.View, error)) error {
+	return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 		v, err := do(ctx, c)
 		if err != nil {
 			return err
@@ -248,29 +246,29 @@ func (s *settings) call(cmd *cobra.Command, do func(ctx context.Context, c *clie
 type runE = func(cmd *cobra.Command, args []string) error
 
 // running returns the function of a command that only passes do to run.
-func (s *settings) running(do func(context.Context, *client.Client, *output.Printer, []string) error) runE {
+func (s *settings) running(do func(context.Context, *client.Client, *cli.Printer, []string) error) runE {
 	return func(cmd *cobra.Command, args []string) error {
-		return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error { return do(ctx, c, p, args) })
+		return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error { return do(ctx, c, p, args) })
 	}
 }
 
 // calling returns the function of a command that only passes do to call.
-func (s *settings) calling(do func(context.Context, *client.Client, []string) (output.View, error)) runE {
+func (s *settings) calling(do func(context.Context, *client.Client, []string) (cli.View, error)) runE {
 	return func(cmd *cobra.Command, args []string) error {
-		return s.call(cmd, func(ctx context.Context, c *client.Client) (output.View, error) { return do(ctx, c, args) })
+		return s.call(cmd, func(ctx context.Context, c *client.Client) (cli.View, error) { return do(ctx, c, args) })
 	}
 }
 
 // follow calls do with a client and a context that ends with an interrupt.
-func (s *settings) follow(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *output.Printer) error) error {
-	return s.with(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-		return exit.OrInterrupted(ctx, do(ctx, c, p))
+func (s *settings) follow(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *cli.Printer) error) error {
+	return s.with(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
+		return cli.OrInterrupted(ctx, do(ctx, c, p))
 	})
 }
 
 // with calls do with a client. The context ends with an interrupt, and do returns the error for
 // that itself.
-func (s *settings) with(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *output.Printer) error) error {
+func (s *settings) with(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *cli.Printer) error) error {
 	c, err := s.connect()
 	if err != nil {
 		return err

@@ -20,9 +20,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/job"
-	"github.com/coordd/coordd/cmd/coordd/internal/ops"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/job"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -182,7 +181,7 @@ func TestCommands(t *testing.T) {
 			}
 			line, stdin, _ := strings.Cut(d.Input, "\n")
 			line = strings.ReplaceAll(line, "DIR", tl.dir)
-			words, err := ops.SplitWords(line)
+			words, err := splitWords(line)
 			if err != nil {
 				t.Fatalf("%s: %v", d.Pos, err)
 			}
@@ -234,7 +233,7 @@ func TestWatchCommand(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		got, errOut, code := tl.runUntil(ctx, cancel, tt.want, tt.args...)
 		cancel()
-		if got != tt.want || code != exit.Interrupted || errOut != "" {
+		if got != tt.want || code != cli.ExitInterrupted || errOut != "" {
 			t.Errorf("%v: got %q, %q, exit %d; want %q", tt.args, got, errOut, code, tt.want)
 		}
 	}
@@ -297,7 +296,7 @@ func TestKeepAliveCommand(t *testing.T) {
 		}
 		<-done
 		want := fmt.Sprintf("lease %s expired or revoked.\n", id)
-		if !strings.HasSuffix(got, want) || code != exit.Failed {
+		if !strings.HasSuffix(got, want) || code != cli.ExitFailed {
 			t.Fatalf("exit %d, got %q", code, got)
 		}
 	})

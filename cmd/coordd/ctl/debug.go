@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // debugFlags writes the flags that are set on the command line or in the environment, without secrets.

@@ -9,9 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
 )
 
 // defragResult is the result of one endpoint.
@@ -29,7 +28,7 @@ func newDefrag(s *settings) *cobra.Command {
 			"finish even if the command has ended because of --command-timeout. They also do this automatically when more than\n" +
 			"half of a large file is free.",
 		Example: "  coordd defrag --cluster --command-timeout 10m\n  coordd defrag --data-dir m1.etcd",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	dir := c.Flags().String("data-dir", "", "data directory of a stopped member, to use instead of running ones")
@@ -41,7 +40,7 @@ func newDefrag(s *settings) *cobra.Command {
 			begin := time.Now()
 			_, err := c.Defragment(ctx, c.Endpoints()[0])
 			if step := s.suggestLocalMembers(err); step != "" {
-				err = exit.Advise(err, step)
+				err = cli.Advise(err, step)
 			}
 			return defragResult{endpoint, time.Since(begin), err}
 		})
@@ -52,8 +51,8 @@ func newDefrag(s *settings) *cobra.Command {
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
-				exit.Write(p.ErrOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err, exit.Advise, defragStep), ")")
-				failed = &exit.Error{Code: exit.Failed}
+				cli.WriteError(p.ErrOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err, cli.Advise, defragStep), ")")
+				failed = &cli.Error{Code: cli.ExitFailed}
 				continue
 			}
 			if err := p.Line("Finished defragmenting etcd member[%s]. took %v", r.endpoint, r.took); err != nil {
@@ -73,11 +72,11 @@ const (
 )
 
 // leftRunning replaces the advice for a write if the command has stopped waiting for a member that has the request.
-func leftRunning(err error, advise func(error, string) *exit.Advised, step string) error {
+func leftRunning(err error, advise func(error, string) *cli.Advised, step string) error {
 	if !errors.Is(err, client.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
 	}
-	text, _ := exit.Explain(err)
+	text, _ := cli.Explain(err)
 	return advise(errors.New(text), step)
 }
 
@@ -88,10 +87,10 @@ func newDefragFiles(s *settings) *cobra.Command {
 		Use:     "defrag",
 		Short:   "Return free space of the data file of a stopped member to the file system",
 		Example: "  coordd defrag --data-dir m1.etcd",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
-				return exit.Errorf(exit.Failed, `required flag(s) "data-dir" not set`)
+				return cli.Errorf(cli.ExitFailed, `required flag(s) "data-dir" not set`)
 			}
 			return offline.Defragment(cmd.Context(), dir, s.Printer(cmd))
 		},

@@ -17,14 +17,14 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/certexpiry"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol/errcode"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // diagnosticError returns the error of a call of the service Diagnostics, with advice.
@@ -40,9 +40,9 @@ func (s *settings) diagnosticError(err error) error {
 		step = "a namespace hides the cluster: for this command, set --endpoints to the client URL of a member"
 	case errtext.LacksGRPC(err):
 		cause = doctor.ErrNoGRPC
-		step = exit.NoGRPCStep
+		step = cli.NoGRPCStep
 	}
-	return exit.Advise(fmt.Errorf("the server does not describe its cluster: %w", cause), step)
+	return cli.Advise(fmt.Errorf("the server does not describe its cluster: %w", cause), step)
 }
 
 // describe returns the description by the endpoint of c. If target is not 0, the first call has that
@@ -84,7 +84,7 @@ func noteCertificates(a *doctor.Answer) client.Option {
 		err := invoke(ctx, method, req, reply, cc, append(slices.Clip(opts), grpc.Peer(&server))...)
 		if info, ok := server.AuthInfo.(credentials.TLSInfo); ok && method == services.Diagnostics_Describe_FullMethodName {
 			a.Time = time.Now()
-			a.Expiring = certexpiry.Due(info.State.VerifiedChains, a.Time)
+			a.Expiring = transport.DueCerts(info.State.VerifiedChains, a.Time)
 		}
 		return err
 	}))
@@ -114,24 +114,24 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 			answers[i].Endpoint = endpoint
 			answers[i].Description = d
 			answers[i].Err = s.diagnosticError(err)
-			answers[i].Lookup = nettimeout.System.Slowest(endpoint)
+			answers[i].Lookup = dial.System.Slowest(endpoint)
 			done <- i
 		}()
 	}
 	if len(answers) == 0 {
-		return nil, exit.Errorf(exit.Arguments, "set --endpoints to the addresses of members")
+		return nil, cli.Errorf(cli.ExitArguments, "set --endpoints to the addresses of members")
 	}
 	described := false
 	for range answers {
 		if d := answers[<-done].Description; d != nil {
-			waiting, cancel := nettimeout.WithTimeoutFor(asking, begin, time.Since(begin)+wait(d), s.endpoints...)
+			waiting, cancel := dial.WithTimeoutFor(asking, begin, time.Since(begin)+wait(d), s.endpoints...)
 			defer cancel()
 			context.AfterFunc(waiting, stop)
 			described = true
 		}
 	}
 	if !described {
-		return answers, exit.OrInterrupted(ctx, undescribed(answers))
+		return answers, cli.OrInterrupted(ctx, undescribed(answers))
 	}
 	doctor.AddRefusals(answers)
 	return answers, nil
@@ -174,20 +174,20 @@ func undescribed(answers []doctor.Answer) error {
 		for _, a := range answers[1:] {
 			if cause(a) != cause(answers[0]) {
 				text := keytext.OneLine(withoutRepeatedAdvice(a.Err, answers[0].Err))
-				err = exit.AdviseFurther(err, keytext.Sprintf("%s fails too: %s", a.Endpoint, text))
+				err = cli.AdviseFurther(err, keytext.Sprintf("%s fails too: %s", a.Endpoint, text))
 			}
 		}
 		return err
 	}
-	return exit.AdviseFurther(err, fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
+	return cli.AdviseFurther(err, fmt.Sprintf("none of the %d endpoints answers: check --endpoints. "+
 		"Unless somebody has rebuilt or restored the cluster at other addresses, start the members. "+
 		"If their disks are lost, see coordd rebuild --help", len(answers)))
 }
 
 // withoutRepeatedAdvice returns the text of an error, or only its first sentence if the rest is that of an earlier one.
 func withoutRepeatedAdvice(err, earlier error) string {
-	text, _ := exit.Explain(err)
-	earlierText, _ := exit.Explain(earlier)
+	text, _ := cli.Explain(err)
+	earlierText, _ := cli.Explain(earlier)
 	cause, advice, found := strings.Cut(text, ". ")
 	if _, said, _ := strings.Cut(earlierText, ". "); found && advice == said {
 		return cause

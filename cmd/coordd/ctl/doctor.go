@@ -10,17 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/locklist"
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/operator/doctor"
-	"github.com/coordd/coordd/internal/operator/servicelist"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // doctorTimeout is the time for which doctor waits for further endpoints. A starting member needs
@@ -44,7 +42,7 @@ func newDoctor(s *settings) *cobra.Command {
 			"It cannot know that a write or a restore was a mistake. `coordd revert` undoes writes while the cluster runs.\n" +
 			"`coordd rebuild` takes the whole cluster back to a point in time, or undoes a rebuild.",
 		Example: "  coordd doctor --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n  coordd doctor --data-dir /var/lib/coordd",
-		Args:    cliargs.Arguments(0, 0, "no arguments; name a directory with --data-dir"),
+		Args:    cli.Arguments(0, 0, "no arguments; name a directory with --data-dir"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of a stopped member to examine")
 	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of its WAL (default within the data directory)")
@@ -55,10 +53,10 @@ func newDoctor(s *settings) *cobra.Command {
 	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case dir.Root != "":
-			unused := cliargs.RefuseFlags(cmd.Flags(), "with --data-dir", "service-prefix")
+			unused := cli.RefuseFlags(cmd.Flags(), "with --data-dir", "service-prefix")
 			return cmp.Or(unused, s.fromEnvironment(cmd.Flags()))
 		case dir.WAL != "" || cmd.Flags().Changed("data-dir"):
-			return exit.Errorf(exit.Arguments, "name the data directory of a stopped member with --data-dir")
+			return cli.Errorf(cli.ExitArguments, "name the data directory of a stopped member with --data-dir")
 		}
 		return connect(cmd, args)
 	}
@@ -83,7 +81,7 @@ func (s *settings) examineCluster(cmd *cobra.Command, prefix string, details boo
 		answers, err = s.describeForDoctor(cmd.Context())
 		return err
 	})
-	if err == nil && doctor.AwaitsLookup(answers) && backoff.Sleep(cmd.Context(), nettimeout.Slow) == nil {
+	if err == nil && doctor.AwaitsLookup(answers) && clock.Sleep(cmd.Context(), dial.Slow) == nil {
 		answers, err = s.describeForDoctor(cmd.Context())
 	}
 	if err != nil {
@@ -92,7 +90,7 @@ func (s *settings) examineCluster(cmd *cobra.Command, prefix string, details boo
 	s.addHashes(cmd.Context(), answers)
 	services, denied, err := s.examineServices(cmd.Context(), answers, prefix)
 	if err != nil {
-		return exit.OrInterrupted(cmd.Context(), err)
+		return cli.OrInterrupted(cmd.Context(), err)
 	}
 	restricted := slices.ContainsFunc(answers, func(a doctor.Answer) bool { return a.Description.GetRestricted() })
 	result := struct {
@@ -100,9 +98,9 @@ func (s *settings) examineCluster(cmd *cobra.Command, prefix string, details boo
 		Restricted bool             `json:"restricted"`
 		Denied     bool             `json:"services_denied,omitempty"`
 	}{append(doctor.Examine(answers, s.connectionFlags()), services...), restricted, denied}
-	return s.showFindings(cmd, result.Findings, output.View{
+	return s.showFindings(cmd, result.Findings, cli.View{
 		JSON: result,
-		Simple: func(w *output.Lines) {
+		Simple: func(w *cli.Lines) {
 			writeFindings(w, result.Findings, details)
 			if result.Restricted {
 				w.Line("Flags, listeners and certificates were not examined: that needs the role root.")
@@ -132,7 +130,7 @@ func (s *settings) examineServices(ctx context.Context, answers []doctor.Answer,
 		return nil, false, err
 	}
 	defer c.Close() // always returns nil
-	search := servicelist.Search{
+	search := locklist.ServiceSearch{
 		Client:  c,
 		Now:     now,
 		Timeout: s.commandTimeout,
@@ -145,13 +143,13 @@ func (s *settings) examineServices(ctx context.Context, answers []doctor.Answer,
 }
 
 func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir, details bool) error {
-	d, err := inspect.Examine(cmd.Context(), dir)
+	d, err := offline.ExamineDirectory(cmd.Context(), dir)
 	if err != nil {
-		return exit.OrInterrupted(cmd.Context(), err)
+		return cli.OrInterrupted(cmd.Context(), err)
 	}
-	return s.showFindings(cmd, d.Findings, output.View{
+	return s.showFindings(cmd, d.Findings, cli.View{
 		JSON: d,
-		Simple: func(w *output.Lines) {
+		Simple: func(w *cli.Lines) {
 			if d.MemberID != "" {
 				w.Line("Member:     %s (%s) of cluster %s", cmp.Or(d.Name, "without a name"), d.MemberID, d.ClusterID)
 				w.Line("WAL:        up to entry %d of term %d", d.LastIndex, d.LastTerm)
@@ -172,12 +170,12 @@ func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir, details
 }
 
 // showFindings writes a view, and returns the exit code for its findings.
-func (s *settings) showFindings(cmd *cobra.Command, findings []doctor.Finding, v output.View) error {
+func (s *settings) showFindings(cmd *cobra.Command, findings []doctor.Finding, v cli.View) error {
 	if err := s.Printer(cmd).Show(v); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Severity != doctor.Advice }) {
-		return &exit.Error{Code: exit.Failed}
+		return &cli.Error{Code: cli.ExitFailed}
 	}
 	return nil
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // Watches, reads and compactions with the revisions of a restored cluster are reported by any member.
 func TestDoctorClientsAhead(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const restored = 4 << 40
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
@@ -63,7 +63,7 @@ func TestDoctorClientsAhead(t *testing.T) {
 
 // A member that is far behind does not blame the clients of the others.
 func TestDoctorLagIsNotAhead(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")

@@ -9,12 +9,12 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The old disk is back after a restore. The steps lead to the later data, and overrule comes last.
 func TestDoctorLateDisk(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL, c.Archive.Restore = l.path("archive"), true }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
@@ -45,7 +45,7 @@ func TestDoctorLateDisk(t *testing.T) {
 
 // A member without a quorum sees a restore at another address. That may have been a drill, so the member only warns.
 func TestDoctorLaterClusterElsewhere(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
@@ -92,7 +92,7 @@ func (l *lab) awaitArchiveCheck() {
 
 // A wiped member has started without its --backup-url, and gets it later. The steps keep the writes of both clusters.
 func TestDoctorIgnoredTimeline(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))
@@ -124,7 +124,7 @@ func TestDoctorIgnoredTimeline(t *testing.T) {
 
 // Two clusters serve, and know of each other only through the archive. On both, the first choice is the later one.
 func TestDoctorSplitBrainInArchive(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))

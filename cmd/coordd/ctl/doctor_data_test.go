@@ -15,10 +15,9 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
-	"github.com/coordd/coordd/internal/test/testprog"
 )
 
 // These tests produce the findings about wrong data and about data directories, and remove them by their advice.
@@ -64,7 +63,7 @@ func (l *lab) writeUntil(check string) {
 
 // A member with wrong data repairs them without a command, also if it was stopped in between.
 func TestDoctorRepair(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")
@@ -89,7 +88,7 @@ func TestDoctorRepair(t *testing.T) {
 
 // Two members differ while the third is down. The operator starts it, or removes the wrong one.
 func TestDoctorDataDiffer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	differ := func(l *lab, members ...string) {
 		l.flags = compacting
 		l.found(members...)
@@ -133,7 +132,7 @@ func TestDoctorDataDiffer(t *testing.T) {
 
 // One voter is right, two agree on a wrong value, and one has another. Removing the single one first would let the pair win.
 func TestDoctorOrdersRemovals(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		members := []string{"m1", "m2", "m3", "m4"}
 		l.flags = func(c *embed.Config) {
@@ -159,7 +158,7 @@ func TestDoctorOrdersRemovals(t *testing.T) {
 
 // The only member has damaged data, so a backup replaces them.
 func TestDoctorDamage(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1")
@@ -184,7 +183,7 @@ func TestDoctorDamage(t *testing.T) {
 
 // A member that is down misses the entry with its removal, and learns of it only by asking the others.
 func TestDoctorDirectoryOfMemberThatMissedItsRemoval(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")
@@ -200,7 +199,7 @@ func TestDoctorDirectoryOfMemberThatMissedItsRemoval(t *testing.T) {
 
 // The advice for the directory of one of three members leads to a whole directory and a healthy cluster.
 func TestDoctorDirectoryOfMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")
@@ -240,9 +239,9 @@ func TestDoctorDirectoryOfMember(t *testing.T) {
 
 // The directory of a real etcd has no finding after the takeover.
 func TestDoctorEtcdDirectory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	t.Parallel()
-	program := testprog.Etcd(t, "3.6", "etcd")
+	program := testenv.Etcd(t, "3.6", "etcd")
 	l := &lab{t: t}
 	dir, peer, endpoint := t.TempDir(), "http://"+testport.Address(t), "http://"+testport.Address(t)
 	etcd := exec.CommandContext(t.Context(), program, "--name", "m1", "--data-dir", dir, "--initial-cluster", "m1="+peer, "--unsafe-no-fsync",

@@ -9,8 +9,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -31,11 +30,11 @@ func (l *lab) fill(disk string, left int64) string {
 }
 
 func TestDoctorSmallDisk(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
-	disk := testmount.Small(t, 64<<20)
+	disk := testenv.SmallMount(t, 64<<20)
 	inLab(t, func(l *lab) {
 		quota, backups := int64(1<<30), filepath.Join(disk, "backups")
 		l.flags = func(c *embed.Config) { c.Dir, c.QuotaBytes, c.Backup.Dir = filepath.Join(disk, "m1"), quota, backups }
@@ -54,11 +53,11 @@ func TestDoctorSmallDisk(t *testing.T) {
 
 // Other files fill the disk, and later the history does.
 func TestDoctorFullDisk(t *testing.T) {
-	testlong.Skip(t)
-	if !testmount.Inside(t) {
+	testenv.SkipLong(t)
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
-	disk := testmount.Small(t, 96<<20)
+	disk := testenv.SmallMount(t, 96<<20)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) {
 			c.Dir, c.QuotaBytes, c.AutoCompactionRetention = filepath.Join(disk, "m1"), -1, "1h"

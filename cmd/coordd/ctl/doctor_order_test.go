@@ -10,12 +10,12 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The operator has nothing but the text of doctor.
 func TestDoctorLeadsThroughOrder(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.containerPID = 1
 		var order string
@@ -56,7 +56,7 @@ func TestDoctorLeadsThroughOrder(t *testing.T) {
 }
 
 func TestDoctorReportsAutomaticRestore(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL, c.Archive.Restore = l.path("archive"), true }
 		must.OK(l.t, os.Mkdir(l.path("archive"), 0o700))

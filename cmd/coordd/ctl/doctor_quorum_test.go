@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // wantOneScreen checks that a text has at most 25 lines of 100 columns, and that each paragraph ends like a sentence.
@@ -24,7 +24,7 @@ func (l *lab) wantOneScreen(text string) {
 
 // Of five voters, m1 falls behind, and then survives with m2.
 func TestDoctorNamesTheMachineThatRebuildAccepts(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) {
 			c.Backup.Dir = l.path("snapshots-" + c.Name)
@@ -67,7 +67,7 @@ func TestDoctorNamesTheMachineThatRebuildAccepts(t *testing.T) {
 
 // The survivor lacks the last write, which the archive has.
 func TestDoctorSeesNewerArchive(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		l.found("m1", "m2", "m3")

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	groups "github.com/coordd/coordd/client/concurrency/group"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestDoctorServices(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.AutoCompactionRetention = "1h" }
 		l.found("m1")
@@ -50,7 +50,7 @@ func TestDoctorServices(t *testing.T) {
 		if out := l.follow(found[0], "locks"); !strings.Contains(out, "job-overdue: ") {
 			l.t.Error(out)
 		}
-		l.want("locks --forget", exit.Arguments)
+		l.want("locks --forget", cli.ExitArguments)
 		l.want("locks --forget shop/", 1, "no job")
 		l.follow(found[0], "--forget")
 		l.findings("", "job-fails")

@@ -12,10 +12,10 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestDoctorSpace(t *testing.T) {
@@ -47,7 +47,7 @@ func TestDoctorSpace(t *testing.T) {
 
 // Both kinds of advice work against a history that grows, and against data near the quota.
 func TestDoctorHistory(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, compact := range []bool{false, true} {
 		t.Run(fmt.Sprint("compact ", compact), func(t *testing.T) {
 			inLab(t, func(l *lab) {
@@ -96,7 +96,7 @@ func TestDoctorAlarm(t *testing.T) {
 }
 
 func TestDoctorBackups(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		blocked := filepath.Join(l.dir, "backups")
 		must.OK(l.t, os.WriteFile(blocked, nil, 0o600))
@@ -123,7 +123,7 @@ func TestDoctorBackups(t *testing.T) {
 
 // A member that does not become ready makes no attempt to save a backup.
 func TestDoctorOverdueBackup(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) {
 			c.Heartbeat, c.ElectionTimeout = 500*time.Millisecond, 2500*time.Millisecond // fewer ticks

@@ -17,11 +17,11 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -32,7 +32,7 @@ import (
 const allEndpoints = "--endpoints m1:2379,m2:2379,m3:2379"
 
 func TestDoctorUnderLoad(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")
@@ -45,7 +45,7 @@ func TestDoctorUnderLoad(t *testing.T) {
 }
 
 func TestDoctorLostMembers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.stop("m3")
@@ -107,7 +107,7 @@ func (l *lab) recoverFirst() {
 
 // The operator keeps the members that stand aside, and gives up the recovered cluster.
 func TestDoctorOverrule(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.recoverFirst()
 		l.start("m2")
@@ -144,7 +144,7 @@ func TestDoctorOverrule(t *testing.T) {
 
 // The old members boot behind a partition, and both clusters serve when they meet.
 func TestDoctorSplit(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.recoverFirst()
 		partition := func(cut bool) { l.sever("m1", "m2", cut); l.sever("m1", "m3", cut) }
@@ -172,7 +172,7 @@ func TestDoctorSplit(t *testing.T) {
 
 // The links to a member carry less than the clients write.
 func TestDoctorMemberBehind(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")
@@ -190,7 +190,7 @@ func TestDoctorMemberBehind(t *testing.T) {
 }
 
 func TestDoctorPartitions(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.lead("m2")
@@ -216,7 +216,7 @@ func TestDoctorPartitions(t *testing.T) {
 }
 
 func TestDoctorAddresses(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		l.want("member update m1 --peer-urls http://localhost:2380", 0)
@@ -260,7 +260,7 @@ func TestDoctorAddresses(t *testing.T) {
 }
 
 func TestDoctorReleases(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) {
 			if c.Name == "m2" {
@@ -275,7 +275,7 @@ func TestDoctorReleases(t *testing.T) {
 }
 
 func TestDoctorHeldLevel(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.MaxFormatLevel = 2 }
 		l.found("m1", "m2", "m3")
@@ -287,7 +287,7 @@ func TestDoctorHeldLevel(t *testing.T) {
 
 // The stored URL of m3 has https, but TLS fails. The others fall back to its plain address, and the cluster looks healthy.
 func TestDoctorPlainConnections(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.want("member update m3 --peer-urls https://m3:2380", 0)
@@ -304,7 +304,7 @@ func TestDoctorPlainConnections(t *testing.T) {
 
 // Only root sees whose watchers are behind.
 func TestDoctorNamesSlowWatchers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1")
@@ -411,7 +411,7 @@ func TestDoctorClients(t *testing.T) {
 
 // Listeners need a real network. The member has listeners on all addresses, and nobody calls them.
 func TestDoctorListeners(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ca := testcert.New(t)
 	pair := ca.Issue(t.TempDir(), "member", "localhost")
 	examine := func(flags func(*embed.Config)) string {
@@ -490,7 +490,7 @@ func TestDoctorDataDir(t *testing.T) {
 
 // The advice for several survivors with a --wal-dir works. A path in their reports is not UTF-8.
 func TestDoctorRecoversFromAll(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		all := []string{"m1", "m2", "m3", "m4", "m5"}
 		l.flags = func(c *embed.Config) { c.WALDir, c.Backup.Dir = c.Dir+"-wal", filepath.Join(l.dir, "caf\xe9") }
@@ -511,7 +511,7 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 
 // A rebuilt cluster without --join can stay smaller, also after a restart.
 func TestRebuiltClusterStaysSmaller(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.want("put k v", 0)

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/doctor"
 )
 
 // addHashes asks the voters for the hashes of their keys, if doctor needs them. It omits the voters that fail.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // startSteps is the advice of doctor if no member describes the cluster, and an endpoint is down.
@@ -31,11 +31,11 @@ const orderSteps = `a rebuild has been ordered, and no cluster serves yet: do wh
 
 // withDisasterSteps adds that advice to an error if each endpoint is down, or has a member that takes no part.
 func withDisasterSteps(err error, answers []doctor.Answer) error {
-	if len(answers) == 0 || errors.Is(err, exit.ErrInterrupted) {
+	if len(answers) == 0 || errors.Is(err, cli.ErrInterrupted) {
 		return err
 	}
 	if slices.ContainsFunc(answers, doctor.Answer.WaitsWithOrder) {
-		return exit.AdviseFurther(err, orderSteps)
+		return cli.AdviseFurther(err, orderSteps)
 	}
 	for _, a := range answers {
 		if errtext.RefusalReason(a.Err) == "" && (answered(a) || lacksDNS(a)) {
@@ -43,10 +43,10 @@ func withDisasterSteps(err error, answers []doctor.Answer) error {
 		}
 	}
 	if slices.ContainsFunc(answers, func(a doctor.Answer) bool { return !answered(a) }) {
-		err = exit.AdviseFurther(err, startSteps)
+		err = cli.AdviseFurther(err, startSteps)
 	}
 	if !slices.ContainsFunc(answers, answered) {
-		err = exit.AdviseFurther(err, disasterSteps)
+		err = cli.AdviseFurther(err, disasterSteps)
 	}
 	return err
 }
@@ -60,4 +60,4 @@ func answered(a doctor.Answer) bool {
 }
 
 // lacksDNS reports whether the endpoint has failed for a silent name server. Its member may run.
-func lacksDNS(a doctor.Answer) bool { return a.Lookup.Unanswered && a.Lookup.Took >= nettimeout.Slow }
+func lacksDNS(a doctor.Answer) bool { return a.Lookup.Unanswered && a.Lookup.Took >= dial.Slow }

@@ -10,19 +10,19 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/manual"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/manual"
+	"github.com/coordd/coordd/doctor"
 )
 
 const (
 	commandIndent = "            "
-	// screenWidth is the width at which output.Lines wraps texts.
+	// screenWidth is the width at which cli.Lines wraps texts.
 	screenWidth = 100
 )
 
 // writeFindings writes each finding with all its steps if details is set, and otherwise their digest.
-func writeFindings(w *output.Lines, findings []doctor.Finding, details bool) {
+func writeFindings(w *cli.Lines, findings []doctor.Finding, details bool) {
 	if len(findings) == 0 {
 		w.Line("No findings.")
 		return
@@ -42,7 +42,7 @@ func writeFindings(w *output.Lines, findings []doctor.Finding, details bool) {
 		count[doctor.Broken], count[doctor.Urgent], count[doctor.Advice])
 }
 
-func writeWhole(w *output.Lines, f doctor.Finding) {
+func writeWhole(w *cli.Lines, f doctor.Finding) {
 	writeHeading(w, f)
 	w.Wrapped("  Seen:   ", f.Seen)
 	for _, detail := range f.Details {
@@ -57,7 +57,7 @@ func writeWhole(w *output.Lines, f doctor.Finding) {
 }
 
 // writeDigest writes the folded findings first, so that the text ends with a step.
-func writeDigest(w *output.Lines, d doctor.Digest) {
+func writeDigest(w *cli.Lines, d doctor.Digest) {
 	if len(d.Folded) > 0 {
 		w.Wrapped("", "These findings follow from "+english.WordSeries(d.Causes, "or")+
 			", or can wait. Add --details to read them.")
@@ -95,12 +95,12 @@ func writeDigest(w *output.Lines, d doctor.Digest) {
 	}
 }
 
-func writeHeading(w *output.Lines, f doctor.Finding) {
+func writeHeading(w *cli.Lines, f doctor.Finding) {
 	w.Line("%s: %s", strings.ToUpper(string(f.Severity)), f.Check)
 }
 
 // writeStep writes the text of a step, and the lines of its command.
-func writeStep(w *output.Lines, text string, command ...string) {
+func writeStep(w *cli.Lines, text string, command ...string) {
 	w.Wrapped("  Next:   ", text)
 	for _, line := range command {
 		if line != "" {
@@ -110,7 +110,7 @@ func writeStep(w *output.Lines, text string, command ...string) {
 }
 
 // writeManual writes the section of the manual for a finding.
-func writeManual(w *output.Lines, f doctor.Finding) {
+func writeManual(w *cli.Lines, f doctor.Finding) {
 	w.Line("  Manual: coordd manual %s", cmp.Or(manual.Cited(fmt.Sprint(f.Next, f.Means)), "docs/checks.md#"+f.Check))
 }
 

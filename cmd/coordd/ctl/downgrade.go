@@ -11,9 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 func newDowngrade(s *settings) *cobra.Command {
@@ -26,22 +24,22 @@ func newDowngrade(s *settings) *cobra.Command {
 			Use:     use,
 			Short:   short,
 			Example: "  coordd downgrade " + example,
-			Args:    cliargs.Arguments(count, count, want),
-			RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
+			Args:    cli.Arguments(count, count, want),
+			RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, args []string) error {
 				r, err := c.Downgrade(ctx, action, strings.Join(args, ""))
 				if err != nil {
 					return adviseDowngrade(err)
 				}
-				return p.Show(output.View{
-					Simple:  func(w *output.Lines) { w.Line("Downgrade %s success, cluster version %s", name, r.Version) },
-					Fields:  func(w *output.Lines) { w.Header(r.Header); w.Field("Version", strconv.Quote(r.Version)) },
+				return p.Show(cli.View{
+					Simple:  func(w *cli.Lines) { w.Line("Downgrade %s success, cluster version %s", name, r.Version) },
+					Fields:  func(w *cli.Lines) { w.Header(r.Header); w.Field("Version", strconv.Quote(r.Version)) },
 					JSON:    r,
 					Message: r,
 				})
 			}),
 		}
 	}
-	c := cliargs.Group("downgrade", "Lower the version of etcd's API that the cluster reports",
+	c := cli.GroupCommand("downgrade", "Lower the version of etcd's API that the cluster reports",
 		downgrade("validate", "Check whether the version of etcd's API can be lowered", rpcpb.DowngradeRequest_VALIDATE),
 		downgrade("enable", "Lower the version of etcd's API by one minor version", rpcpb.DowngradeRequest_ENABLE),
 		downgrade("cancel", "Cancel a downgrade", rpcpb.DowngradeRequest_CANCEL))
@@ -61,10 +59,10 @@ const onlyAPI = "downgrade changes only the version of etcd's API; " +
 func adviseDowngrade(err error) error {
 	switch {
 	case errors.Is(err, errs.ErrInvalidDowngradeTargetVersion):
-		return exit.Advise(err, "the target must be the minor release before the version of the cluster, "+
+		return cli.Advise(err, "the target must be the minor release before the version of the cluster, "+
 			"and all members must run releases of that version\n  "+onlyAPI)
 	case errors.Is(err, errs.ErrDowngradeInProcess):
-		return exit.Advise(err, "replace the members with the older release, or cancel it: coordd downgrade cancel")
+		return cli.Advise(err, "replace the members with the older release, or cancel it: coordd downgrade cancel")
 	}
 	return err
 }

@@ -10,22 +10,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/browse"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/dump"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/history"
-	"github.com/coordd/coordd/internal/services/keyspace"
+	"github.com/coordd/coordd/client/keyspace"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/dump"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 func newDump(s *settings) *cobra.Command {
 	var rev int64
-	var at cliargs.TimeFlag
+	var at cli.TimeFlag
 	var leased bool
 	cmd := &cobra.Command{
 		Use:   "dump [flags] <prefix>",
@@ -39,20 +35,20 @@ all your permissions there are for missing single keys that end with a slash, wh
 "role grant-permission" has lacked --prefix. With an --auth-jwt-token that does not name its user, dump and load need
 permission for the whole prefix.`,
 		Example: "  coordd dump app/ > app.dump",
-		Args:    cliargs.Arguments(1, 1, "a prefix"),
+		Args:    cli.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if s.Format != "simple" {
-				return exit.Errorf(exit.Feature, "dump has only one format: set -w simple, or use `get --prefix -w %s`", s.Format)
+				return cli.Errorf(cli.ExitFeature, "dump has only one format: set -w simple, or use `get --prefix -w %s`", s.Format)
 			} else if rev < 0 {
-				return exit.Errorf(exit.Arguments, "--rev must not be negative")
+				return cli.Errorf(cli.ExitArguments, "--rev must not be negative")
 			} else if err := at.Excludes("rev", rev); err != nil {
 				return err
 			}
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				if err := at.Resolve(ctx, s.revisionAt(c), p, &rev); err != nil {
 					return err
 				}
-				keys := history.Keys{
+				keys := browse.HistoryKeys{
 					Client:  c,
 					Key:     args[0],
 					Prefix:  true,
@@ -64,7 +60,7 @@ permission for the whole prefix.`,
 	}
 	cmd.Flags().Int64Var(&rev, "rev", 0, "revision to read; 0 for the current one")
 	at.Register(cmd.Flags(), "at", "time of the state to read")
-	cliargs.RefuseSplitTimes(cmd, &at)
+	cli.RefuseSplitTimes(cmd, &at)
 	cmd.Flags().Bool("prefix", false, "has no effect: the argument is always a prefix") // as people type it for get
 	cmd.Flags().BoolVar(&leased, "include-leased", false, "also print keys with a lease, except those of locks and elections; load makes them permanent")
 	return cmd
@@ -72,8 +68,8 @@ permission for the whole prefix.`,
 
 // writeDump prints the keys at a revision, where 0 is the current one. A terminal mixes the messages of the command
 // into the file, so package dump must know each of them.
-func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history.Keys, rev int64, leased bool) error {
-	ctx, bar := cmd.Context(), terminal.NewKeyBar(cmd, "read")
+func (s *settings) writeDump(cmd *cobra.Command, p *cli.Printer, keys browse.HistoryKeys, rev int64, leased bool) error {
+	ctx, bar := cmd.Context(), cli.NewKeyBar(cmd, "read")
 	only, err := s.readablePart(ctx, cmd, keys)
 	if err != nil {
 		return err
@@ -84,7 +80,7 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 	if err != nil {
 		return err
 	}
-	if terminal.Of(p.Out) != nil {
+	if cli.TerminalOf(p.Out) != nil {
 		bar.Out = nil // it would overwrite lines of the dump
 	}
 	rev = cmp.Or(rev, current)
@@ -99,13 +95,13 @@ func (s *settings) writeDump(cmd *cobra.Command, p *output.Printer, keys history
 	bar.End()
 	if errors.Is(err, dump.ErrOnlyFolderNames) {
 		err = fmt.Errorf("%w: user %q can dump no key of %q: %w", errs.ErrPermissionDenied, s.userName(), keys.Key, err)
-		return exit.Advise(err, "let root grant the permission for the whole prefix, with `role grant-permission --prefix`")
+		return cli.Advise(err, "let root grant the permission for the whole prefix, with `role grant-permission --prefix`")
 	}
 	if errors.Is(err, errs.ErrCompacted) {
-		err = exit.Advise(err, "repeat the dump; if that fails again, dump a smaller prefix, or keep the history for longer")
+		err = cli.Advise(err, "repeat the dump; if that fails again, dump a smaller prefix, or keep the history for longer")
 	}
 	if err != nil {
-		return exit.OfFile(fmt.Errorf("the dump is incomplete: %w", err))
+		return cli.FileError(fmt.Errorf("the dump is incomplete: %w", err))
 	}
 	cmd.PrintErrf("Dumped %s of revision %d.\n", keyCount(n.Keys), rev)
 	noteLeftOut(cmd, n)
@@ -162,20 +158,20 @@ this protection. A load through a proxy that does not report its namespace only 
 The file may have the line ends LF or CRLF, and be in UTF-8, or in UTF-16 with a byte order mark. On Windows, redirect
 an export in cmd, because older versions of PowerShell change the characters beyond ASCII.`,
 		Example: "  coordd load app.dump\n  coordd load app.dump --dest-prefix staging/app/ --delete-extra --dry-run",
-		Args:    cliargs.Arguments(1, 1, "a file, or - for the standard input"),
+		Args:    cli.Arguments(1, 1, "a file, or - for the standard input"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cmp.Or(s.TextOrJSON(), r.checkPreview()); err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("prefix") && o.Prefix == "" {
-				return exit.Errorf(exit.Arguments, "--prefix is empty: omit it to load the whole file")
+				return cli.Errorf(cli.ExitArguments, "--prefix is empty: omit it to load the whole file")
 			}
 			if cmd.Flags().Changed("dest-prefix") {
 				o.Dest = &dest
 			}
 			file, err := readDump(cmd, args[0], o)
 			if err != nil {
-				return exit.OrInterrupted(cmd.Context(), err)
+				return cli.OrInterrupted(cmd.Context(), err)
 			}
 			defer file.Close()
 			noteFile(cmd, file)
@@ -198,10 +194,10 @@ an export in cmd, because older versions of PowerShell change the characters bey
 func noteFile(cmd *cobra.Command, file *dump.File) {
 	noteLeftOut(cmd, file.Counts)
 	for _, doubt := range file.Doubts {
-		terminal.Warn(cmd, doubt+".")
+		cli.Warn(cmd, doubt+".")
 	}
 	if more := file.Doubtful - int64(len(file.Doubts)); more > 0 {
-		terminal.Warn(cmd, "the file has such a value for "+keyCount(more)+" more.")
+		cli.Warn(cmd, "the file has such a value for "+keyCount(more)+" more.")
 	}
 	if file.Partial() && file.DeleteExtra {
 		cmd.PrintErrln("The dump covers only some ranges of its prefix. Keys outside these ranges are not deleted.")
@@ -209,7 +205,7 @@ func noteFile(cmd *cobra.Command, file *dump.File) {
 }
 
 // load is like run, but only for the keys that the user may read. The file must have no others.
-func (r *reverting) load(ctx context.Context, c *client.Client, p *output.Printer) (err error) {
+func (r *reverting) load(ctx context.Context, c *client.Client, p *cli.Printer) (err error) {
 	r.request.Keys.Client = c
 	r.request.Keys.Timeout = r.s.commandTimeout
 	if r.request.Within, err = r.s.readablePart(ctx, r.cmd, r.request.Keys); err != nil {
@@ -225,7 +221,7 @@ func (r *reverting) load(ctx context.Context, c *client.Client, p *output.Printe
 		return fmt.Errorf("nothing was written: %w", err)
 	}
 	if warning != "" {
-		terminal.Warn(r.cmd, warning)
+		cli.Warn(r.cmd, warning)
 	}
 	if file := r.report.file; r.request.Within != nil {
 		if err := file.CheckWithin(r.request.Within); err != nil {
@@ -251,13 +247,13 @@ func (r *reverting) deniedStep(key []byte) string {
 
 // readDump reads and checks a file, or the standard input.
 func readDump(cmd *cobra.Command, path string, o dump.Options) (*dump.File, error) {
-	in, name, size := terminal.NewInput(cmd), "the standard input", int64(0)
+	in, name, size := cli.NewInput(cmd), "the standard input", int64(0)
 	if path != "-" {
-		opened := waiting.BeginUsual(cmd.Context(), "waiting for the other end of "+path)
-		f, err := terminal.Await(cmd.Context(), func() (*os.File, error) { return os.Open(path) }) // a named pipe blocks
+		opened := cli.BeginUsualWait(cmd.Context(), "waiting for the other end of "+path)
+		f, err := cli.Await(cmd.Context(), func() (*os.File, error) { return os.Open(path) }) // a named pipe blocks
 		opened()
 		if err != nil {
-			return nil, exit.OfFile(err)
+			return nil, cli.FileError(err)
 		}
 		defer f.Close() // it was only read, so an error loses nothing
 		if info, err := f.Stat(); err == nil {
@@ -266,14 +262,14 @@ func readDump(cmd *cobra.Command, path string, o dump.Options) (*dump.File, erro
 		in.In = f
 		name = keytext.Printable(path)
 	}
-	bar := terminal.NewProgress(cmd)
+	bar := cli.NewProgress(cmd)
 	defer bar.End()
 	if size == 0 {
 		bar.Out = nil // a pipe has no size, and a dump that writes to it shows its own progress
 	}
 	file, err := dump.Read(in, o, func(done int64) { bar.Update(done, size) })
 	if err != nil && !errors.As(err, new(*fs.PathError)) {
-		return nil, exit.With(exit.Input, exit.Advise(fmt.Errorf("%s: %w", name, err), "nothing was written; see docs/commands.md#the-format-of-a-dump"))
+		return nil, cli.WithExit(cli.ExitInput, cli.Advise(fmt.Errorf("%s: %w", name, err), "nothing was written; see docs/commands.md#the-format-of-a-dump"))
 	}
-	return file, exit.OfFile(err)
+	return file, cli.FileError(err)
 }

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -72,7 +72,7 @@ func TestLoadRandomKeys(t *testing.T) {
 			}
 		}
 	})
-	if !errors.Is(err, exit.ErrInterrupted) {
+	if !errors.Is(err, cli.ErrInterrupted) {
 		t.Fatal(err)
 	}
 	to.expect(load, 0, "Changed 172 keys.")
@@ -101,9 +101,9 @@ func TestLoadScopeAndLeases(t *testing.T) {
 	for _, line := range []string{"put k/a 2", "put k/extra 1", "put k/z 2 --lease " + id} {
 		tl.expect(line, 0)
 	}
-	tl.expect("load --yes --delete-extra "+tl.redirect("dump k/ --rev 99"), exit.Input, "is empty", "nothing was written")
-	tl.expect(load+".missing --yes", exit.IO)
-	tl.expect(load, exit.Arguments, "load cannot ask")
+	tl.expect("load --yes --delete-extra "+tl.redirect("dump k/ --rev 99"), cli.ExitInput, "is empty", "nothing was written")
+	tl.expect(load+".missing --yes", cli.ExitIO)
+	tl.expect(load, cli.ExitArguments, "load cannot ask")
 	tl.expect(load+" --dry-run", 0, "- 2\n    + 1\n", load+" --unchanged-since=9")
 	tl.expect(load+" --yes", 0, "1 to update, 0 to delete", "add --delete-extra", "leave   k/z")
 	tl.expect(load+" --yes --delete-extra --dest-prefix l/ -w json", 0, `"create":2,"update":0,"delete":0`, `"file":{"keys":2`)
@@ -152,7 +152,7 @@ func TestLoadWithFewRights(t *testing.T) {
 	text, export := tl.redirect("dump k/"+user), tl.redirect("get k/ --prefix -w json"+user)
 	tl.expect("load --yes --delete-extra --dest-prefix k/copy/ "+text+user, 0, "Changed 1 key.", "--user=app ")
 	tl.expect("load --yes "+export+user, 0, "No key to change")
-	tl.expect("load --yes --dest-prefix l/ "+text+user, exit.Failed, "permission denied")
+	tl.expect("load --yes --dest-prefix l/ "+text+user, cli.ExitFailed, "permission denied")
 
 	// A denied write names its key and line, and the search for that key writes nothing.
 	tl.expect("put k0 1 --user root:p", 0)
@@ -160,7 +160,7 @@ func TestLoadWithFewRights(t *testing.T) {
 	both := tl.redirect("dump k --user root:p")
 	tl.expect("del k --prefix --user root:p", 0)
 	tl.expect("role grant-permission app read k0 --user root:p", 0)
-	tl.expect("load --yes "+both+user, exit.Failed, `write the key "k0" or undo its change in line 4`)
+	tl.expect("load --yes "+both+user, cli.ExitFailed, `write the key "k0" or undo its change in line 4`)
 	tl.expect("dump k/"+user, 0, "Dumped 0 keys")
 }
 
@@ -174,7 +174,7 @@ func TestDumpThatPermissionsLeaveEmptyFails(t *testing.T) {
 		tl.expect(line, 0)
 	}
 	const dump = "dump k/ --user app:secret"
-	tl.expect(dump, exit.Failed, "permission denied", "single keys", "grant-permission --prefix")
+	tl.expect(dump, cli.ExitFailed, "permission denied", "single keys", "grant-permission --prefix")
 	if out := must.Get(os.ReadFile(tl.redirect(dump)))(t); len(out) > 0 {
 		t.Errorf("the failed dump has printed %q", out)
 	}

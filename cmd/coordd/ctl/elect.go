@@ -10,16 +10,13 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 func newElect(s *settings) *cobra.Command {
 	var listen bool
 	var ttl int
-	var holder cliargs.NameFlag
+	var holder cli.NameFlag
 	c := &cobra.Command{
 		Use:   "elect <name> [proposal]",
 		Short: "Campaign in an election, or observe its leaders",
@@ -30,20 +27,20 @@ election is won.
 With --listen, it prints the key and the value of each leader, and each new value of a leader, until it is interrupted.
 If there is no leader, it prints a message on the standard error.`,
 		Example: "  coordd elect scheduler 10.0.0.1:8080\n  coordd elect --listen scheduler",
-		Args:    cliargs.Arguments(1, 2, "a name and, without --listen, a proposal"),
+		Args:    cli.Arguments(1, 2, "a name and, without --listen, a proposal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if listen == (len(args) == 2) {
-				return exit.Errorf(exit.Arguments, "elect takes a proposal or --listen. Try `%s --help`", cmd.CommandPath())
+				return cli.Errorf(cli.ExitArguments, "elect takes a proposal or --listen. Try `%s --help`", cmd.CommandPath())
 			}
 			if listen {
-				if err := cliargs.RefuseFlags(cmd.Flags(), "with --listen", "ttl", "holder"); err != nil {
+				if err := cli.RefuseFlags(cmd.Flags(), "with --listen", "ttl", "holder"); err != nil {
 					return err
 				}
-				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 					return observe(ctx, c, p, args[0])
 				})
 			}
-			return s.with(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.with(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				return s.campaign(ctx, c, p, args[0], args[1], ttl, holder)
 			})
 		},
@@ -56,20 +53,20 @@ If there is no leader, it prints a message on the standard error.`,
 
 // campaign campaigns, and leads until the leadership is lost or ctx ends, which is an interrupt by
 // the user.
-func (s *settings) campaign(ctx context.Context, c *client.Client, p *output.Printer, name, value string, ttl int, holder cliargs.NameFlag) (err error) {
+func (s *settings) campaign(ctx context.Context, c *client.Client, p *cli.Printer, name, value string, ttl int, holder cli.NameFlag) (err error) {
 	warn, end := waitWarnings(p)
 	defer end()
 	session, err := s.session(ctx, c, ttl, holder, concurrency.WithReport(warn))
 	if err != nil {
-		return exit.OrInterrupted(ctx, err)
+		return cli.OrInterrupted(ctx, err)
 	}
 	defer func() { closeSession(session, p, err) }()
 	e := concurrency.NewElection(session, name)
-	elected := waiting.BeginUsual(ctx, fmt.Sprintf("waiting to become the leader of %q", name))
+	elected := cli.BeginUsualWait(ctx, fmt.Sprintf("waiting to become the leader of %q", name))
 	err = e.Campaign(ctx, value)
 	elected()
 	if err != nil {
-		return exit.OrInterrupted(ctx, lost(err))
+		return cli.OrInterrupted(ctx, lost(err))
 	}
 	held, done := e.WhileLeader(context.WithoutCancel(ctx))
 	defer done()
@@ -77,21 +74,21 @@ func (s *settings) campaign(ctx context.Context, c *client.Client, p *output.Pri
 	if err != nil {
 		return lost(cmp.Or(context.Cause(held), err))
 	}
-	if err := p.Show(output.RangeView(r, false)); err != nil {
+	if err := p.Show(cli.RangeView(r, false)); err != nil {
 		return err
 	}
 	return hold(ctx, held)
 }
 
 // observe prints the changes in an election.
-func observe(ctx context.Context, c *client.Client, p *output.Printer, name string) error {
+func observe(ctx context.Context, c *client.Client, p *cli.Printer, name string) error {
 	for l, err := range concurrency.Observe(ctx, c, name).All() {
 		if err != nil {
 			return err
 		}
 		if l.Change == concurrency.Vacant && p.Format == "simple" {
 			if _, err := io.WriteString(p.ErrOut, "nobody leads\n"); err != nil {
-				return exit.Errorf(exit.IO, "cannot write to the standard error: %w", err)
+				return cli.Errorf(cli.ExitIO, "cannot write to the standard error: %w", err)
 			}
 			continue
 		}
@@ -103,13 +100,13 @@ func observe(ctx context.Context, c *client.Client, p *output.Printer, name stri
 }
 
 // leadershipView returns the view of a change in an election.
-func leadershipView(l concurrency.Leadership) output.View {
-	return output.View{
-		Simple: func(w *output.Lines) {
+func leadershipView(l concurrency.Leadership) cli.View {
+	return cli.View{
+		Simple: func(w *cli.Lines) {
 			w.Line("%s", w.Text([]byte(l.Leader.Key)))
 			w.Verbatim(w.Text([]byte(l.Leader.Value)))
 		},
-		Fields: func(w *output.Lines) {
+		Fields: func(w *cli.Lines) {
 			w.Field("Change", fmt.Sprintf("%q", l.Change))
 			w.Field("Key", w.Quoted([]byte(l.Leader.Key)))
 			w.Field("Value", w.Quoted([]byte(l.Leader.Value)))

@@ -16,15 +16,13 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 func newEndpoint(s *settings) *cobra.Command {
-	c := cliargs.Group("endpoint", "Query members individually", newEndpointHealth(s), newEndpointStatus(s), newEndpointHashKV(s))
+	c := cli.GroupCommand("endpoint", "Query members individually", newEndpointHealth(s), newEndpointStatus(s), newEndpointHashKV(s))
 	clusterFlag(c) // scripts may have it before the sub-command, which then parses it
 	return c
 }
@@ -40,7 +38,7 @@ func clusterFlag(c *cobra.Command) *bool {
 func each[T any](s *settings, cmd *cobra.Command, cluster bool, ask func(ctx context.Context, c *client.Client, endpoint string) T) ([]T, error) {
 	endpoints := s.endpoints
 	if cluster {
-		err := s.run(cmd, func(ctx context.Context, c *client.Client, _ *output.Printer) error {
+		err := s.run(cmd, func(ctx context.Context, c *client.Client, _ *cli.Printer) error {
 			// One member answers, so the command also works if most members are down.
 			resp, err := c.MemberList(ctx, client.FromOneMember())
 			if err != nil {
@@ -53,7 +51,7 @@ func each[T any](s *settings, cmd *cobra.Command, cluster bool, ask func(ctx con
 				}
 			}
 			if len(endpoints) == 0 {
-				return exit.Errorf(exit.Failed, "no voting member advertises a client URL: set --endpoints")
+				return cli.Errorf(cli.ExitFailed, "no voting member advertises a client URL: set --endpoints")
 			}
 			return nil
 		})
@@ -99,7 +97,7 @@ func newEndpointHealth(s *settings) *cobra.Command {
 		Use:     "health",
 		Short:   "Check that members serve linearizable reads, have no alarms and form one cluster",
 		Example: "  coordd endpoint health --cluster",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -124,7 +122,7 @@ func newEndpointHealth(s *settings) *cobra.Command {
 			return err
 		}
 		if bad {
-			return exit.Errorf(exit.Failed, "unhealthy cluster")
+			return cli.Errorf(cli.ExitFailed, "unhealthy cluster")
 		}
 		return nil
 	}
@@ -152,7 +150,7 @@ func (s *settings) sameCluster(ctx context.Context, results []healthResult) erro
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := c.CheckEndpoints(ctx); err != nil {
-		return exit.Errorf(exit.Failed, "unhealthy cluster: %w", err)
+		return cli.Errorf(cli.ExitFailed, "unhealthy cluster: %w", err)
 	}
 	return nil
 }
@@ -164,9 +162,9 @@ func (s *settings) health(ctx context.Context, c *client.Client, endpoint string
 	r := healthResult{Endpoint: endpoint, Took: time.Since(start).String()}
 	if err != nil && !errors.Is(err, errs.ErrPermissionDenied) {
 		if step := cmp.Or(s.blameDNS(err), s.suggestLocalMembers(err)); step != "" {
-			err = exit.Advise(err, step)
+			err = cli.Advise(err, step)
 		}
-		text, steps := exit.Explain(err)
+		text, steps := cli.Explain(err)
 		r.Error = strings.Join(append([]string{text}, steps...), "; ")
 		return r
 	}
@@ -207,20 +205,20 @@ func onlyNamesake(ctx context.Context, c *client.Client, alarms []*rpcpb.AlarmMe
 	return ""
 }
 
-func healthView(results []healthResult) output.View {
+func healthView(results []healthResult) cli.View {
 	rows := [][]string{{"endpoint", "health", "took", "error"}}
 	for _, r := range results {
 		rows = append(rows, []string{r.Endpoint, strconv.FormatBool(r.Health), r.Took, r.Error})
 	}
-	return output.View{
-		Simple: func(w *output.Lines) {
+	return cli.View{
+		Simple: func(w *cli.Lines) {
 			for _, r := range results {
 				if r.Health {
 					w.Line("%s is healthy: successfully committed proposal: took = %s", r.Endpoint, r.Took)
 				}
 			}
 		},
-		Fields: func(w *output.Lines) {
+		Fields: func(w *cli.Lines) {
 			for _, r := range results {
 				w.Field("Endpoint", strconv.Quote(r.Endpoint))
 				w.Field("Health", r.Health)
@@ -249,7 +247,7 @@ func newEndpointStatus(s *settings) *cobra.Command {
 			"whether it is the leader, whether it is a learner, Raft term, Raft index, applied index, errors, downgrade target\n" +
 			"and downgrade state.",
 		Example: "  coordd endpoint status --cluster -w table",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -265,11 +263,11 @@ func newEndpointStatus(s *settings) *cobra.Command {
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
-				exit.Write(p.ErrOut, "Failed to get the status of endpoint "+r.Endpoint+" (", r.err, ")")
-				failed = &exit.Error{Code: exit.Failed}
+				cli.WriteError(p.ErrOut, "Failed to get the status of endpoint "+r.Endpoint+" (", r.err, ")")
+				failed = &cli.Error{Code: cli.ExitFailed}
 				continue
 			}
-			output.HideLeader(r.Status.Header)
+			cli.HideLeader(r.Status.Header)
 			good = append(good, r)
 		}
 		if err := p.Show(statusView(good)); err != nil {
@@ -280,7 +278,7 @@ func newEndpointStatus(s *settings) *cobra.Command {
 	return c
 }
 
-func statusView(results []statusResult) output.View {
+func statusView(results []statusResult) cli.View {
 	rows := [][]string{{
 		"endpoint", "ID", "version", "storage version", "db size", "in use", "percentage not in use", "quota", "is leader", "is learner",
 		"raft term", "raft index", "raft applied index", "errors", "downgrade target version", "downgrade enabled",
@@ -299,9 +297,9 @@ func statusView(results []statusResult) output.View {
 			strings.Join(st.Errors, ", "), st.GetDowngradeInfo().GetTargetVersion(), strconv.FormatBool(st.GetDowngradeInfo().GetEnabled()),
 		})
 	}
-	return output.View{
-		Simple: func(w *output.Lines) { w.Rows(rows[1:]...) },
-		Fields: func(w *output.Lines) {
+	return cli.View{
+		Simple: func(w *cli.Lines) { w.Rows(rows[1:]...) },
+		Fields: func(w *cli.Lines) {
 			for _, r := range results {
 				statusFields(w, r)
 			}
@@ -311,7 +309,7 @@ func statusView(results []statusResult) output.View {
 	}
 }
 
-func statusFields(w *output.Lines, r statusResult) {
+func statusFields(w *cli.Lines, r statusResult) {
 	st := r.Status
 	w.Header(st.Header)
 	w.Field("Version", strconv.Quote(st.Version))
@@ -345,7 +343,7 @@ func newEndpointHashKV(s *settings) *cobra.Command {
 		Long: "Prints for each member a hash of its data, and the revision of the hash. Members with equal revisions and equal\n" +
 			"compacted revisions must have equal hashes.",
 		Example: "  coordd endpoint hashkv --cluster --rev 1000",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 	}
 	cluster := clusterFlag(c)
 	c.Flags().Int64Var(&rev, "rev", 0, "revision of the hash; 0 for the current one")
@@ -362,11 +360,11 @@ func newEndpointHashKV(s *settings) *cobra.Command {
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
-				exit.Write(p.ErrOut, "Failed to get the hash of endpoint "+r.Endpoint+" (", r.err, ")")
-				failed = &exit.Error{Code: exit.Failed}
+				cli.WriteError(p.ErrOut, "Failed to get the hash of endpoint "+r.Endpoint+" (", r.err, ")")
+				failed = &cli.Error{Code: cli.ExitFailed}
 				continue
 			}
-			output.HideLeader(r.HashKV.Header)
+			cli.HideLeader(r.HashKV.Header)
 			good = append(good, r)
 		}
 		if err := p.Show(hashView(good)); err != nil {
@@ -393,14 +391,14 @@ func unevenBases(results []hashResult) bool {
 	return false
 }
 
-func hashView(results []hashResult) output.View {
+func hashView(results []hashResult) cli.View {
 	rows := [][]string{{"endpoint", "hash", "hash revision"}}
 	for _, r := range results {
 		rows = append(rows, []string{r.Endpoint, strconv.FormatUint(uint64(r.HashKV.Hash), 10), strconv.FormatInt(r.HashKV.HashRevision, 10)})
 	}
-	return output.View{
-		Simple: func(w *output.Lines) { w.Rows(rows[1:]...) },
-		Fields: func(w *output.Lines) {
+	return cli.View{
+		Simple: func(w *cli.Lines) { w.Rows(rows[1:]...) },
+		Fields: func(w *cli.Lines) {
 			for _, r := range results {
 				w.Header(r.HashKV.Header)
 				w.Field("Endpoint", strconv.Quote(r.Endpoint))

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -29,7 +29,7 @@ func TestHealthOfDifferentClusters(t *testing.T) {
 	tl := twins(t)
 	check := func(flags ...string) {
 		t.Helper()
-		for endpoints, want := range map[string]int{"a,b": 0, "a,other,b": exit.Failed} {
+		for endpoints, want := range map[string]int{"a,b": 0, "a,other,b": cli.ExitFailed} {
 			_, errOut, code := tl.run(t.Context(), "", append([]string{"endpoint", "health", "--endpoints", endpoints}, flags...)...)
 			if code != want || strings.Contains(errOut, "other is in cluster") != (want != 0) {
 				t.Errorf("%s %v: exit code %d: %s", endpoints, flags, code, errOut)

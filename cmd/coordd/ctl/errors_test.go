@@ -15,7 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // What was to be done stays in the text of an error when a call is its cause.
@@ -24,7 +24,7 @@ func TestReport(t *testing.T) {
 	err := fmt.Errorf("reading the source: %w", &client.CallError{Endpoint: "a:1", Err: context.DeadlineExceeded})
 	want := "Error: reading the source: context deadline exceeded\n  at endpoint a:1\n" +
 		"  it did not answer in time: check with `doctor` that a majority runs, or increase --command-timeout\n"
-	if code := Report(&out, err); code != exit.Failed || out.String() != want {
+	if code := Report(&out, err); code != cli.ExitFailed || out.String() != want {
 		t.Errorf("exit %d, %s", code, &out)
 	}
 }
@@ -33,13 +33,13 @@ func TestReport(t *testing.T) {
 func TestCommandsReturnExitCodes(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for line, want := range map[string]int{
-		"coordd hashkv --nothing":          exit.Arguments,
-		"coordd secret list":               exit.Arguments,
-		"coordd completion":                exit.Arguments,
-		"coordd hashkv missing -w nothing": exit.Feature,
-		"coordd snapshot status missing":   exit.IO,
-		"etcdctl snapshot status":          exit.Arguments,
-		"etcdutl snapshot status missing":  exit.IO,
+		"coordd hashkv --nothing":          cli.ExitArguments,
+		"coordd secret list":               cli.ExitArguments,
+		"coordd completion":                cli.ExitArguments,
+		"coordd hashkv missing -w nothing": cli.ExitFeature,
+		"coordd snapshot status missing":   cli.ExitIO,
+		"etcdctl snapshot status":          cli.ExitArguments,
+		"etcdutl snapshot status missing":  cli.ExitIO,
 	} {
 		own, args := &cobra.Command{Use: "coordd", SilenceErrors: true, SilenceUsage: true}, strings.Fields(line)
 		own.AddCommand(append(Commands(), NewCompletion("coordd"))...)
@@ -51,8 +51,8 @@ func TestCommandsReturnExitCodes(t *testing.T) {
 		}
 	}
 	var out bytes.Buffer
-	err := exit.Advise(exit.Errorf(exit.IO, "no room"), "make some")
-	if code := Report(&out, err); code != exit.IO || out.String() != "Error: no room\n  make some\n" {
+	err := cli.Advise(cli.Errorf(cli.ExitIO, "no room"), "make some")
+	if code := Report(&out, err); code != cli.ExitIO || out.String() != "Error: no room\n  make some\n" {
 		t.Errorf("a wrapped error: exit %d, %q", code, &out)
 	}
 }
@@ -72,7 +72,7 @@ func TestReportOfWaitingMember(t *testing.T) {
 func TestReportOfLongDefragmentation(t *testing.T) {
 	for _, cause := range []error{context.DeadlineExceeded, context.Canceled} {
 		var out bytes.Buffer
-		Report(&out, leftRunning(&client.CallError{Endpoint: "a:1", Err: cause, MaybeApplied: true}, exit.Advise, defragStep))
+		Report(&out, leftRunning(&client.CallError{Endpoint: "a:1", Err: cause, MaybeApplied: true}, cli.Advise, defragStep))
 		if text := out.String(); !strings.Contains(text, cause.Error()) || !strings.Contains(text, "continues") || strings.Contains(text, "key") {
 			t.Errorf("got %s", text)
 		}
@@ -90,7 +90,7 @@ func TestErrorsOfServersHaveAdvice(t *testing.T) {
 		errs.ErrInvalidDowngradeTargetVersion, errs.ErrDowngradeInProcess, // the commands add the advice
 	}
 	for _, err := range errs.All() {
-		_, steps := exit.Explain(err)
+		_, steps := cli.Explain(err)
 		inText := strings.Count(err.Error(), ": ") > 1 // as in "coordd: what happened: what to do"
 		if len(steps) == 0 && !inText && !slices.Contains(unexpected, error(err)) {
 			t.Errorf("%v has no advice", err)
@@ -137,7 +137,7 @@ func TestMistakes(t *testing.T) {
 func TestReportOfLastAttempt(t *testing.T) {
 	for cause, want := range map[error]string{errs.ErrNoLeader: "the member has no leader", errs.ErrUnreachable: "the endpoint is a proxy"} {
 		for _, last := range []error{cause, status.Error(codes.Unavailable, cause.Error())} {
-			_, steps := exit.Explain(&client.CallError{Endpoint: "a:1", Err: context.DeadlineExceeded, Last: last})
+			_, steps := cli.Explain(&client.CallError{Endpoint: "a:1", Err: context.DeadlineExceeded, Last: last})
 			if len(steps) != 2 || !strings.HasPrefix(steps[1], want) {
 				t.Errorf("%v: %q", last, steps)
 			}

@@ -9,9 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
 )
 
 // additions are the sub-commands and flags that etcd's programs do not have. Under their names, the
@@ -54,7 +53,7 @@ func keepRawInPipes(c *cobra.Command, path string) {
 	if c.Annotations == nil {
 		c.Annotations = map[string]string{}
 	}
-	c.Annotations[output.RawInPipes] = ""
+	c.Annotations[cli.RawInPipes] = ""
 	for _, sub := range c.Commands() {
 		keepRawInPipes(sub, path+" "+sub.Name())
 	}
@@ -84,7 +83,7 @@ func Etcdctl(version string) *cobra.Command {
 	add("cluster", "Cluster maintenance commands", s.online(newAlarm(s), newDefrag(s), newDowngrade(s), newEndpoint(s), newMember(s), newMoveLeader(s), snapshot)...)
 	add("concurrency", "Concurrency commands", s.online(newLock(s), newElect(s))...)
 	add("auth", "Authentication commands", s.online(newAuth(s), newUser(s), newRole(s))...)
-	check := cliargs.Group("check", "Check the speed and the memory of a cluster", newCheckPerf(s), newCheckDataScale(s))
+	check := cli.GroupCommand("check", "Check the speed and the memory of a cluster", newCheckPerf(s), newCheckDataScale(s))
 	add("utility", "Utility commands", s.online(newMakeMirror(s), check)...)
 	add("utility", "", NewCompletion(root.Name()), newEtcdVersion("etcdctl", version), &cobra.Command{
 		Use:   "options",
@@ -110,7 +109,7 @@ func Etcdutl(version string) *cobra.Command {
 	files := s.forFiles()
 	files.RegisterLockTimeout(root.PersistentFlags())
 	root.AddCommand(s.offline(newDefragFiles(s)), s.offline(offline.NewHashKV(files)), s.offline(offline.NewMigrate(files)),
-		s.offline(cliargs.Group("snapshot", "Show and restore snapshots", offline.NewSnapshotStatus(files), offline.NewSnapshotRestore(files))),
+		s.offline(cli.GroupCommand("snapshot", "Show and restore snapshots", offline.NewSnapshotStatus(files), offline.NewSnapshotRestore(files))),
 		NewCompletion(root.Name()), newEtcdVersion("etcdutl", version))
 	s.complete(root, "")
 	return finish(root, `{{if .HasAvailableInheritedFlags}}
@@ -144,13 +143,13 @@ func finish(root *cobra.Command, end string) *cobra.Command {
 			visit(sub, at)
 		}
 		c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = slices.Contains(additions, path+" --"+f.Name) })
-		cliargs.ReadNumbers(c.Flags())
-		cliargs.ReadNumbers(c.PersistentFlags())
+		cli.ReadNumbers(c.Flags())
+		cli.ReadNumbers(c.PersistentFlags())
 		c.Long = strings.ReplaceAll(c.Long, "coordd "+c.Name(), name+" "+c.Name())
 		c.Example = strings.ReplaceAll(c.Example, "coordd ", name+" ")
 		c.SetUsageTemplate(usageEtcd + end)
 		c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { // the exit code is 1
-			return cliargs.AdviseFlag(c.Flags(), c.CommandPath(), err)
+			return cli.AdviseFlag(c.Flags(), c.CommandPath(), err)
 		})
 	}
 	prepare(root)

@@ -10,22 +10,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/browse"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // shownByDefault is the default of --limit for history and revert.
 const shownByDefault = 20
 
 func newHistory(s *settings) *cobra.Command {
-	var q history.Query
+	var q browse.HistoryQuery
 	var prefix bool
-	var since, until cliargs.TimeFlag
+	var since, until cli.TimeFlag
 	c := &cobra.Command{
 		Use:   "history [flags] <key>",
 		Short: "List the versions of keys, with deletions and differences",
@@ -38,17 +36,17 @@ event has type, kv, prev_kv, and time or before.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd history config/db\n  coordd history config/ --prefix --limit 100 --keys-only\n  coordd history config/ --prefix --since '1h ago'",
-		Args:    cliargs.Arguments(1, 1, "a key"),
+		Args:    cli.Arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if q.Limit < 0 || q.To < 0 {
-				return exit.Errorf(exit.Arguments, "--limit and --to-rev must not be negative")
+				return cli.Errorf(cli.ExitArguments, "--limit and --to-rev must not be negative")
 			}
-			if err := cmp.Or(s.TextOrJSON(), until.Excludes("to-rev", q.To), cliargs.SettlePeriod(&since, &until)); err != nil {
+			if err := cmp.Or(s.TextOrJSON(), until.Excludes("to-rev", q.To), cli.SettlePeriod(&since, &until)); err != nil {
 				return err
 			}
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				defer s.awaitOutput(ctx, p)()
-				keys := history.Keys{
+				keys := browse.HistoryKeys{
 					Client:  c,
 					Key:     args[0],
 					Prefix:  prefix,
@@ -71,7 +69,7 @@ event has type, kv, prev_kv, and time or before.
 					err = historyText(ctx, p, l, each, keys, q)
 				}
 				if errors.Is(err, errs.ErrCompacted) && q.To == 0 {
-					return exit.Advise(err, "the history was compacted while the command read it: run the command again")
+					return cli.Advise(err, "the history was compacted while the command read it: run the command again")
 				}
 				return err
 			})
@@ -82,7 +80,7 @@ event has type, kv, prev_kv, and time or before.
 	c.Flags().Int64Var(&q.To, "to-rev", 0, "last revision to list; 0 for the current one")
 	since.Register(c.Flags(), "since", "time of the first change to list")
 	until.Register(c.Flags(), "until", "time of the last change to list")
-	cliargs.RefuseSplitTimes(c, &since, &until)
+	cli.RefuseSplitTimes(c, &since, &until)
 	c.Flags().BoolVar(&q.KeysOnly, "keys-only", false, "omit values and differences")
 	return c
 }
@@ -91,7 +89,7 @@ event has type, kv, prev_kv, and time or before.
 type versions func(visit func(*kvpb.Event, client.ChangeTime) error) error
 
 // eachVersion implements [versions].
-func (s *settings) eachVersion(ctx context.Context, c *client.Client, l *history.Listing, visit func(*kvpb.Event, client.ChangeTime) error) error {
+func (s *settings) eachVersion(ctx context.Context, c *client.Client, l *browse.History, visit func(*kvpb.Event, client.ChangeTime) error) error {
 	return l.Each(ctx, func(group []*kvpb.Event) error {
 		times, err := s.changeTimes(ctx, c, revisionsOf(group))
 		for i := 0; err == nil && i < len(group); i++ {
@@ -102,8 +100,8 @@ func (s *settings) eachVersion(ctx context.Context, c *client.Client, l *history
 }
 
 // historyText prints a listing for people.
-func historyText(ctx context.Context, p *output.Printer, l *history.Listing, each versions, keys history.Keys, q history.Query) error {
-	err := p.Print(func(w *output.Lines) {
+func historyText(ctx context.Context, p *cli.Printer, l *browse.History, each versions, keys browse.HistoryKeys, q browse.HistoryQuery) error {
+	err := p.Print(func(w *cli.Lines) {
 		if l.Compacted > q.From {
 			w.Line("The history is compacted at revision %d. Of earlier versions, only those that were current then remain.", l.Compacted)
 			w.Line("For earlier changes and deletions, see: " +
@@ -119,8 +117,8 @@ func historyText(ctx context.Context, p *output.Printer, l *history.Listing, eac
 	found, heading := false, ""
 	err = each(func(e *kvpb.Event, t client.ChangeTime) error {
 		found = true
-		return p.Print(func(w *output.Lines) {
-			if text := output.TimeText(t); text != heading { // on a line of its own, since scripts read those of the versions
+		return p.Print(func(w *cli.Lines) {
+			if text := cli.TimeText(t); text != heading { // on a line of its own, since scripts read those of the versions
 				heading = text
 				w.Line("%s", text)
 			}
@@ -132,13 +130,13 @@ func historyText(ctx context.Context, p *output.Printer, l *history.Listing, eac
 	}
 	defer p.Hint(keysSlip(ctx, keys))
 	if q.From > 0 {
-		return p.Print(func(w *output.Lines) { w.Line("No versions in that period.") })
+		return p.Print(func(w *cli.Lines) { w.Line("No versions in that period.") })
 	}
-	return p.Print(func(w *output.Lines) { w.Line("No versions up to revision %d.", l.Revision) })
+	return p.Print(func(w *cli.Lines) { w.Line("No versions up to revision %d.", l.Revision) })
 }
 
 // writeVersion adds one event of a history.
-func writeVersion(l *output.Lines, e *kvpb.Event, keysOnly bool) {
+func writeVersion(l *cli.Lines, e *kvpb.Event, keysOnly bool) {
 	what, notes, after := "updated", fmt.Sprintf("  version %d", e.Kv.Version), e.Kv
 	if e.Type == kvpb.Event_DELETE {
 		what, notes, after = "deleted", "", nil
@@ -149,14 +147,14 @@ func writeVersion(l *output.Lines, e *kvpb.Event, keysOnly bool) {
 		what, notes = "created", ""
 	}
 	if e.Kv.Lease != 0 {
-		notes += "  lease " + output.LeaseName(e.Kv.Lease)
+		notes += "  lease " + cli.LeaseName(e.Kv.Lease)
 	}
 	l.Line("revision %d  %s  %s%s", e.Kv.ModRevision, what, l.Key(e.Kv.Key), notes)
 	switch {
 	case keysOnly:
 	case e.PrevKv == nil && e.Kv.Version != 1:
 		l.Line("    (the version before is compacted)")
-		l.Indented(output.ValueLines("=", []byte(l.Text(e.Kv.Value))))
+		l.Indented(cli.ValueLines("=", []byte(l.Text(e.Kv.Value))))
 	case e.PrevKv != nil && after != nil && string(e.PrevKv.Value) == string(after.Value) && e.PrevKv.Lease == after.Lease:
 		l.Line("    (the same value)")
 	default:
@@ -166,9 +164,9 @@ func writeVersion(l *output.Lines, e *kvpb.Event, keysOnly bool) {
 
 // historyJSON prints a listing as one JSON object, an event at a time. After an error, the object is
 // incomplete.
-func historyJSON(p *output.Printer, l *history.Listing, each versions) error {
+func historyJSON(p *cli.Printer, l *browse.History, each versions) error {
 	write := func(format string, args ...any) error {
-		return p.Print(func(w *output.Lines) { fmt.Fprintf(w, format, args...) })
+		return p.Print(func(w *cli.Lines) { fmt.Fprintf(w, format, args...) })
 	}
 	if err := write(`{"revision":%d,"compact_revision":%d,"more":%t,"events":[`, l.Revision, l.Compacted, l.More); err != nil {
 		return err
@@ -180,8 +178,8 @@ func historyJSON(p *output.Printer, l *history.Listing, each versions) error {
 			Kv      *kvpb.KeyValue `json:"kv"`
 			PrevKv  *kvpb.KeyValue `json:"prev_kv,omitempty"`
 			Expired bool           `json:"expired,omitempty"`
-			output.JSONTime
-		}{e.Type.String(), e.Kv, e.PrevKv, e.Expired, output.NewJSONTime(t)})
+			cli.JSONTime
+		}{e.Type.String(), e.Kv, e.PrevKv, e.Expired, cli.NewJSONTime(t)})
 		if err == nil {
 			err = write("%s%s", separator, b)
 		}
@@ -195,7 +193,7 @@ func historyJSON(p *output.Printer, l *history.Listing, each versions) error {
 }
 
 // RevisionAt returns the function of a client, with --command-timeout.
-func (s *settings) revisionAt(c *client.Client) cliargs.RevisionAt {
+func (s *settings) revisionAt(c *client.Client) cli.RevisionAt {
 	return func(ctx context.Context, t time.Time) (int64, error) {
 		ctx, cancel := s.callContext(ctx)
 		defer cancel()

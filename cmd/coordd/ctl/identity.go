@@ -9,10 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/secret"
 )
 
 // overruled returns the shared flags whose variables do not apply, because the caller has chosen
@@ -54,7 +53,7 @@ func (cn *connection) readIdentity(prefix string) error {
 	switch {
 	case err != nil:
 	case cn.credentials != "" && cmp.Or(cn.secretFile, cn.ca, cn.cert, cn.key) != "":
-		return exit.Errorf(exit.Arguments, "%[1]scredentials takes the place of %[1]ssecret-file, %[1]scacert, %[1]scert and %[1]skey: omit them", prefix)
+		return cli.Errorf(cli.ExitArguments, "%[1]scredentials takes the place of %[1]ssecret-file, %[1]scacert, %[1]scert and %[1]skey: omit them", prefix)
 	case cn.credentials != "":
 		cn.ca = filepath.Join(cn.credentials, secret.CAFile)
 		cn.cert = filepath.Join(cn.credentials, secret.CertFile)
@@ -63,7 +62,7 @@ func (cn *connection) readIdentity(prefix string) error {
 		cn.secret, err = secret.Open(cn.secretFile, nil)
 	}
 	if err != nil {
-		return exit.With(exit.Arguments, err)
+		return cli.WithExit(cli.ExitArguments, err)
 	}
 	return nil
 }
@@ -78,16 +77,16 @@ func (cn *connection) askPassword(cmd *cobra.Command, prefix string) (err error)
 	if cn.user, cn.password, found = strings.Cut(cn.user, ":"); found {
 		return nil
 	}
-	if f := terminal.Stdin(cmd); f != nil {
+	if f := cli.Stdin(cmd); f != nil {
 		question := "Password: "
 		if prefix != "--" {
 			question = "Destination Password: "
 		}
-		cn.password, err = terminal.ReadHidden(cmd, f, question)
+		cn.password, err = cli.ReadHidden(cmd, f, question)
 		return err
 	}
-	if cn.password, err = terminal.ReadLine(cmd); err == nil && cn.password == "" {
-		return exit.Errorf(exit.Arguments, "no password for user %q: set %spassword, or %s",
+	if cn.password, err = cli.ReadLine(cmd); err == nil && cn.password == "" {
+		return cli.Errorf(cli.ExitArguments, "no password for user %q: set %spassword, or %s",
 			cn.user, prefix, keytext.Command(prefix+"user", cn.user+":PASSWORD"))
 	}
 	return err

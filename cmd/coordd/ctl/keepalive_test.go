@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The command keeps a lease through an outage that is longer than its TTL, and still reports the end of the lease.
 func TestKeepAliveThroughOutage(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		id := must.Get(l.nodes["m1"].Client().Grant(l.t.Context(), 5))(l.t).ID
@@ -34,7 +34,7 @@ func TestKeepAliveThroughOutage(t *testing.T) {
 		ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
 		defer cancel()
 		must.Get(l.nodes["m1"].Client().Revoke(ctx, client.LeaseID(id)))(l.t)
-		if code := <-ended; code != exit.Failed || !strings.Contains(out, "expired or revoked") {
+		if code := <-ended; code != cli.ExitFailed || !strings.Contains(out, "expired or revoked") {
 			l.t.Errorf("exit code %d:\n%s", code, out)
 		}
 	})

@@ -13,38 +13,33 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/ops"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/base/userfile"
-	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/spelling"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 func newGet(s *settings) *cobra.Command {
-	var f ops.GetFlags
-	var at, since, until cliargs.TimeFlag
+	var f getFlags
+	var at, since, until cli.TimeFlag
 	c := &cobra.Command{
 		Use:        "get <key> [range_end]",
 		SuggestFor: []string{"read"},
 		Short:      "Read keys",
 		Example:    "  coordd get greeting\n  coordd get --prefix /config/ --keys-only\n  coordd get greeting --at '10m ago'",
-		Args:       cliargs.Arguments(0, 2, "a key and optionally the end of a range"),
+		Args:       cli.Arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, _, err := f.Options(args)
-			if err := cmp.Or(err, at.Excludes("rev", f.Rev), since.Excludes("min-mod-rev", f.MinMod), until.Excludes("max-mod-rev", f.MaxMod), cliargs.SettlePeriod(&since, &until)); err != nil {
+			if err := cmp.Or(err, at.Excludes("rev", f.Rev), since.Excludes("min-mod-rev", f.MinMod), until.Excludes("max-mod-rev", f.MaxMod), cli.SettlePeriod(&since, &until)); err != nil {
 				return err
 			}
 			if f.CountOnly && s.Format == "simple" {
-				return exit.Errorf(exit.Arguments, "--count-only needs -w fields or -w json")
+				return cli.Errorf(cli.ExitArguments, "--count-only needs -w fields or -w json")
 			}
 			if f.ValueOnly && s.Format != "simple" {
-				return exit.Errorf(exit.Arguments, "--print-value-only needs -w simple")
+				return cli.Errorf(cli.ExitArguments, "--print-value-only needs -w simple")
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				err := cmp.Or(at.Resolve(ctx, c.RevisionAt, p, &f.Rev), since.Resolve(ctx, c.RevisionAt, p, &f.MinMod), until.Resolve(ctx, c.RevisionAt, p, &f.MaxMod))
 				if err != nil {
 					return err
@@ -58,7 +53,7 @@ func newGet(s *settings) *cobra.Command {
 					return err
 				}
 				defer hintAtKey(p, cmd, resp.Count, args, f.Prefix, f.FromKey)
-				return p.Show(output.RangeView(resp, f.ValueOnly))
+				return p.Show(cli.RangeView(resp, f.ValueOnly))
 			})
 		},
 	}
@@ -66,12 +61,12 @@ func newGet(s *settings) *cobra.Command {
 	at.Register(c.Flags(), "at", "read the keys as they were at this time")
 	since.Register(c.Flags(), "since", "select keys whose last change is after this time")
 	until.Register(c.Flags(), "until", "select keys whose last change is before this time")
-	cliargs.RefuseSplitTimes(c, &at, &since, &until)
+	cli.RefuseSplitTimes(c, &at, &since, &until)
 	return c
 }
 
 func newPut(s *settings) *cobra.Command {
-	var f ops.PutFlags
+	var f putFlags
 	c := &cobra.Command{
 		Use:        "put <key> [value]",
 		SuggestFor: []string{"set", "write"},
@@ -80,7 +75,7 @@ func newPut(s *settings) *cobra.Command {
 			"Write -- before a key or a value that starts with a dash.\n\n" +
 			"With --ttl, the key gets a lease of its own. A later put replaces the TTL, or removes it unless it has --ignore-lease.",
 		Example: "  coordd put greeting hello\n  coordd put --ttl 5m /sessions/42 alice\n  coordd put --lease 1234abcd /workers/7 ready\n  coordd put config < config.json",
-		Args:    cliargs.Arguments(1, 2, "a key and a value"),
+		Args:    cli.Arguments(1, 2, "a key and a value"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts, err := f.Options()
 			if err != nil {
@@ -89,22 +84,22 @@ func newPut(s *settings) *cobra.Command {
 			value := ""
 			switch {
 			case len(args) == 2 && f.IgnoreValue:
-				return exit.Errorf(exit.Arguments, "--ignore-value excludes a value")
+				return cli.Errorf(cli.ExitArguments, "--ignore-value excludes a value")
 			case len(args) == 2:
 				value = args[1]
 			case !f.IgnoreValue:
 				if value, err = readValue(cmd); err != nil {
-					return exit.OrInterrupted(cmd.Context(), err)
+					return cli.OrInterrupted(cmd.Context(), err)
 				}
 			}
-			return s.call(cmd, func(ctx context.Context, c *client.Client) (output.View, error) {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (cli.View, error) {
 				resp, err := c.Put(ctx, args[0], value, opts...)
 				if errors.Is(err, errs.ErrPermissionDenied) && cmd.Flags().Changed("lease") {
-					return output.View{}, exit.Advise(err, "the user may not write this key or another key of the lease, "+
+					return cli.View{}, cli.Advise(err, "the user may not write this key or another key of the lease, "+
 						"or the lease has no keys and its owner may not write this key: "+
 						"check the roles with `user get`, or grant the lease as this user")
 				}
-				return output.PutView(resp), err
+				return cli.PutView(resp), err
 			})
 		},
 	}
@@ -120,42 +115,42 @@ const maxInputBytes = 128 << 20
 // overwrite the key.
 func readValue(cmd *cobra.Command) (_ string, err error) {
 	var value []byte
-	if terminal.Stdin(cmd) == nil {
-		if value, err = userfile.ReadAll(terminal.NewInput(cmd), maxInputBytes); err != nil {
-			return "", exit.Errorf(exit.IO, "cannot read the standard input: %w", err)
+	if cli.Stdin(cmd) == nil {
+		if value, err = userfile.ReadAll(cli.NewInput(cmd), maxInputBytes); err != nil {
+			return "", cli.Errorf(cli.ExitIO, "cannot read the standard input: %w", err)
 		}
 	}
 	if len(value) == 0 {
-		return "", exit.Errorf(exit.Arguments, "the value is missing; '' stands for an empty one")
+		return "", cli.Errorf(cli.ExitArguments, "the value is missing; '' stands for an empty one")
 	}
 	return string(value), nil
 }
 
 func newDel(s *settings) *cobra.Command {
-	var f ops.DelFlags
+	var f delFlags
 	c := &cobra.Command{
 		Use:        "del <key> [range_end]",
 		SuggestFor: []string{"delete", "remove", "rm"},
 		Short:      "Delete keys, and print their number",
 		Example:    "  coordd del greeting\n  coordd del --prefix /config/old/\n  coordd del --from-key ''  # all keys",
-		Args:       cliargs.Arguments(0, 2, "a key and optionally the end of a range"),
+		Args:       cli.Arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key, opts, err := f.Options(args, cliargs.IsEtcdctl(cmd))
+			key, opts, err := f.Options(args, cli.IsEtcdctl(cmd))
 			if err != nil {
 				return err
 			}
-			if t := terminal.Of(cmd.ErrOrStderr()); t != nil && len(args) == 2 && !f.Ranged {
+			if t := cli.TerminalOf(cmd.ErrOrStderr()); t != nil && len(args) == 2 && !f.Ranged {
 				if err := warnRange(cmd.Context(), t, args[0], args[1]); err != nil {
 					return err
 				}
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				resp, err := c.Delete(ctx, key, opts...)
 				if err != nil {
 					return err
 				}
 				defer hintAtKey(p, cmd, resp.Deleted, args, f.Prefix, f.FromKey)
-				return p.Show(output.DeleteView(resp))
+				return p.Show(cli.DeleteView(resp))
 			})
 		},
 	}
@@ -166,13 +161,13 @@ func newDel(s *settings) *cobra.Command {
 // warnRange says which range of keys will be deleted, and waits, so that users who meant two keys can interrupt it.
 func warnRange(ctx context.Context, w io.Writer, key, end string) error {
 	fmt.Fprintf(w, "Deleting all keys from %q to before %q in 2 s, unless you press ^C. With --range, this begins at once.\n", key, end) // error ignored: the wait does not depend on it
-	return exit.OrInterrupted(ctx, backoff.Sleep(ctx, 2*time.Second))
+	return cli.OrInterrupted(ctx, clock.Sleep(ctx, 2*time.Second))
 }
 
 // compactionFlags has the flags of compaction.
 type compactionFlags struct {
 	physical, now bool
-	at            cliargs.TimeFlag
+	at            cli.TimeFlag
 }
 
 func newCompaction(s *settings) *cobra.Command {
@@ -185,9 +180,9 @@ func newCompaction(s *settings) *cobra.Command {
 			"  coordd compaction --now --physical --command-timeout 10m",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if !o.now && !o.at.Given {
-				return cliargs.Arguments(1, 1, "a revision, --now or --at")(cmd, args)
+				return cli.Arguments(1, 1, "a revision, --now or --at")(cmd, args)
 			} else if len(args) > 0 || o.now && o.at.Given {
-				return exit.Errorf(exit.Arguments,
+				return cli.Errorf(cli.ExitArguments,
 					"name only one of a revision, --now and --at, and put a time in quotes")
 			}
 			return nil
@@ -195,12 +190,12 @@ func newCompaction(s *settings) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			var rev int64
 			if len(args) > 0 {
-				if rev, err = cliargs.DecimalOr(spelling.Int, args[0]); err != nil {
-					return exit.Errorf(exit.Arguments,
+				if rev, err = cli.DecimalOr(spelling.Int, args[0]); err != nil {
+					return cli.Errorf(cli.ExitArguments,
 						"%q is not a revision: %w; the current one is in `coordd endpoint status -w json`", args[0], err)
 				}
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				// Either clock may be the wrong one, and a compaction is final, so the earlier time counts.
 				if t := s.byLeaderClock(ctx, c, p, &o.at); t.Before(o.at.Time) {
 					o.at.Time = t
@@ -217,7 +212,7 @@ func newCompaction(s *settings) *cobra.Command {
 
 // compact compacts at the revision of --now or --at, or else at rev. With these flags, a revision that is compacted
 // already is no error, so that the command can be repeated while nobody writes.
-func (o *compactionFlags) compact(ctx context.Context, c *client.Client, p *output.Printer, rev int64) error {
+func (o *compactionFlags) compact(ctx context.Context, c *client.Client, p *cli.Printer, rev int64) error {
 	if err := o.at.Resolve(ctx, c.RevisionAt, p, &rev); err != nil {
 		return err
 	}
@@ -238,11 +233,11 @@ func (o *compactionFlags) compact(ctx context.Context, c *client.Client, p *outp
 	}
 	switch resp, err := c.Compact(ctx, rev, opts...); {
 	case err == nil:
-		return p.Show(output.Done(resp, "compacted revision %d", rev))
+		return p.Show(cli.DoneView(resp, "compacted revision %d", rev))
 	case header != nil && errors.Is(err, errs.ErrCompacted):
-		return p.Show(output.Done(&rpcpb.CompactionResponse{Header: header}, "revision %d is compacted already", rev))
+		return p.Show(cli.DoneView(&rpcpb.CompactionResponse{Header: header}, "revision %d is compacted already", rev))
 	case o.physical:
-		return leftRunning(err, exit.AdviseDoctor, compactionStep)
+		return leftRunning(err, cli.AdviseDoctor, compactionStep)
 	default:
 		return err
 	}
@@ -250,7 +245,7 @@ func (o *compactionFlags) compact(ctx context.Context, c *client.Client, p *outp
 
 // scan reads pairs in several messages. In the simple format, it prints each pair at once. In other
 // formats, it collects all pairs first.
-func scan(ctx context.Context, c *client.Client, p *output.Printer, key string, opts []client.GetOption, valueOnly bool) error {
+func scan(ctx context.Context, c *client.Client, p *cli.Printer, key string, opts []client.GetOption, valueOnly bool) error {
 	s, err := c.Scan(ctx, key, opts...)
 	if err != nil {
 		return err
@@ -264,7 +259,7 @@ func scan(ctx context.Context, c *client.Client, p *output.Printer, key string, 
 			all.Kvs = append(all.Kvs, kv)
 			continue
 		}
-		if err := p.Show(output.View{Simple: func(w *output.Lines) { w.KV(kv, valueOnly) }}); err != nil {
+		if err := p.Show(cli.View{Simple: func(w *cli.Lines) { w.KV(kv, valueOnly) }}); err != nil {
 			return err
 		}
 	}
@@ -272,7 +267,7 @@ func scan(ctx context.Context, c *client.Client, p *output.Printer, key string, 
 		return nil
 	}
 	all.More = int64(len(all.Kvs)) < all.Count
-	return p.Show(output.RangeView(all, false))
+	return p.Show(cli.RangeView(all, false))
 }
 
 // exitCondition is the exit code of txn --fail if a condition is false.
@@ -294,26 +289,26 @@ A condition compares a property of a key with =, !=, > or <. The properties are 
 m or mod (mod revision), val (value) and lease (in hexadecimal). The operations are get, put and del, with the flags of
 these commands. Write words with spaces or line breaks in quotes.`,
 		Example: "  printf 'c(\"lock\") = \"0\"\\n\\nput lock me\\n\\nget lock\\n\\n' | coordd txn",
-		Args:    cliargs.Arguments(0, 0, "no arguments: it reads the standard input"),
+		Args:    cli.Arguments(0, 0, "no arguments: it reads the standard input"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var prompt io.Writer
 			if interactive {
 				prompt = cmd.OutOrStdout()
 			}
-			in := userfile.Limit(terminal.NewInput(cmd), maxInputBytes)
-			conditions, then, otherwise, err := ops.ReadTxn(usertext.NewReader(in), prompt, cliargs.IsEtcdctl(cmd))
+			in := userfile.Limit(cli.NewInput(cmd), maxInputBytes)
+			conditions, then, otherwise, err := readTxnScript(userfile.NewTextReader(in), prompt, cli.IsEtcdctl(cmd))
 			if err != nil {
-				return exit.OrInterrupted(cmd.Context(), err)
+				return cli.OrInterrupted(cmd.Context(), err)
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				resp, err := c.Txn(ctx).If(conditions...).Then(then...).Else(otherwise...).Commit()
 				if err != nil {
 					return err
 				}
-				if err := p.Show(output.TxnView(resp)); err != nil || resp.Succeeded || !mustHold {
+				if err := p.Show(cli.TxnView(resp)); err != nil || resp.Succeeded || !mustHold {
 					return err
 				}
-				return exit.Errorf(exitCondition, "a condition of the transaction is false")
+				return cli.Errorf(exitCondition, "a condition of the transaction is false")
 			})
 		},
 	}

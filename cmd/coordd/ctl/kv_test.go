@@ -8,13 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The flag --stream changes how a result travels, but not the result.
 func TestGetStreamEqualsGet(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		for _, key := range []string{"ka", "kb", "kc", "l"} {
@@ -41,7 +41,7 @@ func TestPhysicalCompactionTimesOut(t *testing.T) {
 		l.want("put k v", 0)
 		l.sever("m1", "m2", true)
 		l.sever("m1", "m3", true)
-		l.want("compaction 2 --physical --command-timeout 200ms", exit.Failed, "continues", "IN USE", "majority")
+		l.want("compaction 2 --physical --command-timeout 200ms", cli.ExitFailed, "continues", "IN USE", "majority")
 	})
 }
 
@@ -50,7 +50,7 @@ func TestWarnRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := warnRange(ctx, io.Discard, "a", "b"); !errors.Is(err, exit.ErrInterrupted) {
+		if err := warnRange(ctx, io.Discard, "a", "b"); !errors.Is(err, cli.ErrInterrupted) {
 			t.Errorf("interrupted: %v", err)
 		}
 		if err := warnRange(t.Context(), io.Discard, "a", "b"); err != nil {

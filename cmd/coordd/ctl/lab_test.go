@@ -22,12 +22,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // lab is members in virtual time, with a network in memory. A member m has the addresses m:2379 and m:2380.
@@ -179,7 +179,7 @@ func (l *lab) dialClient(ctx context.Context, _, address string) (net.Conn, erro
 	if n == nil {
 		return l.network.Dial(ctx, address) // refused, unless a proxy listens
 	}
-	if err := backoff.Sleep(ctx, delay); err != nil {
+	if err := clock.Sleep(ctx, delay); err != nil {
 		return nil, err
 	}
 	return l.links.Dialer("commands", n.Dialer())(ctx, address)

@@ -5,19 +5,18 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/operator/doctor"
-	"github.com/coordd/coordd/internal/tables/timeline"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/mvcc/timeline"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/spelling"
+	"github.com/coordd/coordd/protocol/errcode"
 )
 
 // byLeaderClock returns what a time such as "1h ago" means by the leader's clock, which dates the writes. It warns if
 // that clock differs from this machine's, or if a namespace hides it. If the clocks agree, or the leader's is unknown,
 // it returns at.Time.
-func (s *settings) byLeaderClock(ctx context.Context, c *client.Client, p *output.Printer, at *cliargs.TimeFlag) time.Time {
+func (s *settings) byLeaderClock(ctx context.Context, c *client.Client, p *cli.Printer, at *cli.TimeFlag) time.Time {
 	if !at.Relative() {
 		return at.Time
 	}

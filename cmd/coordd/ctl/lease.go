@@ -11,15 +11,13 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 func newLease(s *settings) *cobra.Command {
-	return cliargs.Group("lease", "Manage leases, which delete their keys when they expire",
+	return cli.GroupCommand("lease", "Manage leases, which delete their keys when they expire",
 		newLeaseGrant(s), newLeaseRevoke(s), newLeaseTimeToLive(s), newLeaseList(s), newLeaseKeepAlive(s),
 		newLeaseOwners(s), newLeaseIsolate(s), newLeaseShare(s))
 }
@@ -44,28 +42,28 @@ type timeToLiveJSON struct {
 }
 
 // errLeaseGone is the result of commands that have printed that a lease does not exist any more.
-var errLeaseGone = &exit.Error{Code: exit.Failed}
+var errLeaseGone = &cli.Error{Code: cli.ExitFailed}
 
 func newLeaseGrant(s *settings) *cobra.Command {
-	var name cliargs.NameFlag
+	var name cli.NameFlag
 	c := &cobra.Command{
 		Use:     "grant <ttl>",
 		Short:   "Create a lease that expires ttl seconds after its last renewal",
 		Example: "  coordd lease grant 60",
-		Args:    cliargs.Arguments(1, 1, "a TTL in seconds"),
+		Args:    cli.Arguments(1, 1, "a TTL in seconds"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ttl, err := cliargs.DecimalOr(spelling.Seconds, args[0])
+			ttl, err := cli.DecimalOr(spelling.Seconds, args[0])
 			if err != nil {
-				return exit.Errorf(exit.Arguments, "bad TTL %q: %w", args[0], err)
+				return cli.Errorf(cli.ExitArguments, "bad TTL %q: %w", args[0], err)
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				r, err := c.Grant(ctx, ttl, client.WithLeaseName(string(name)))
 				if err != nil {
 					return err
 				}
-				return p.Show(output.View{
-					Simple: func(w *output.Lines) { w.Line("lease %016x granted with TTL(%ds)", r.ID, r.TTL) },
-					Fields: func(w *output.Lines) {
+				return p.Show(cli.View{
+					Simple: func(w *cli.Lines) { w.Line("lease %016x granted with TTL(%ds)", r.ID, r.TTL) },
+					Fields: func(w *cli.Lines) {
 						w.Header(r.Header)
 						w.Field("ID", r.ID)
 						w.Field("TTL", r.TTL)
@@ -90,19 +88,19 @@ func newLeaseRevoke(s *settings) *cobra.Command {
 		Use:     "revoke <leaseID>",
 		Short:   "Revoke a lease and delete its keys",
 		Example: "  coordd lease revoke 32695410dcc0ca06",
-		Args:    cliargs.Arguments(1, 1, "a lease ID in hexadecimal"),
+		Args:    cli.Arguments(1, 1, "a lease ID in hexadecimal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := cliargs.LeaseID(args[0])
+			id, err := cli.LeaseID(args[0])
 			if err != nil {
 				return err
 			}
-			return s.call(cmd, func(ctx context.Context, c *client.Client) (output.View, error) {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (cli.View, error) {
 				r, err := c.Revoke(ctx, id)
 				if errors.Is(err, errs.ErrPermissionDenied) {
-					return output.View{}, exit.Advise(err, "the lease has a key that the user may not write, "+
+					return cli.View{}, cli.Advise(err, "the lease has a key that the user may not write, "+
 						"or it has no keys and belongs to another user: revoke it as its owner, or as root")
 				}
-				return output.Done(r, "lease %016x revoked", int64(id)), err
+				return cli.DoneView(r, "lease %016x revoked", int64(id)), err
 			})
 		},
 	}
@@ -114,11 +112,11 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 		Use:     "timetolive <leaseID>",
 		Short:   "Show the remaining TTL of a lease",
 		Example: "  coordd lease timetolive 32695410dcc0ca06 --keys\n  coordd lease timetolive --of-key sessions/42",
-		Args:    cliargs.Arguments(1, 1, "a lease ID in hexadecimal"),
+		Args:    cli.Arguments(1, 1, "a lease ID in hexadecimal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := cliargs.LeaseID(args[0])
+			id, err := cli.LeaseID(args[0])
 			if err != nil && !ofKey {
-				return exit.Advise(err, "if it is a key, add --of-key")
+				return cli.Advise(err, "if it is a key, add --of-key")
 			}
 			var opts []client.TimeToLiveOption
 			if keys {
@@ -130,7 +128,7 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 			if name {
 				opts = append(opts, client.WithName())
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				if ofKey {
 					if id, err = leaseOfKey(ctx, c, args[0]); err != nil {
 						return err
@@ -142,7 +140,7 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 				}
 				if ofKey && r.TTL < 0 {
 					if still, _ := leaseOfKey(ctx, c, args[0]); still == id { // an expiry deletes the key
-						return exit.Advise(fmt.Errorf("the lease %016x of this key belongs to another user, and isolation hides it", int64(id)),
+						return cli.Advise(fmt.Errorf("the lease %016x of this key belongs to another user, and isolation hides it", int64(id)),
 							"ask as its owner, or as root")
 					}
 				}
@@ -160,9 +158,9 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 	return c
 }
 
-func timeToLiveView(r *rpcpb.LeaseTimeToLiveResponse, keys bool) output.View {
-	return output.View{
-		Simple: func(w *output.Lines) {
+func timeToLiveView(r *rpcpb.LeaseTimeToLiveResponse, keys bool) cli.View {
+	return cli.View{
+		Simple: func(w *cli.Lines) {
 			if r.GrantedTTL == 0 && r.TTL == -1 {
 				w.Line("lease %016x already expired", r.ID)
 				return
@@ -180,7 +178,7 @@ func timeToLiveView(r *rpcpb.LeaseTimeToLiveResponse, keys bool) output.View {
 			}
 			w.Line("lease %016x granted with TTL(%ds), remaining(%ds)%s", r.ID, r.GrantedTTL, r.TTL, text+ownerText(", ", r.Owner))
 		},
-		Fields: func(w *output.Lines) {
+		Fields: func(w *cli.Lines) {
 			w.Header(r.Header)
 			w.Field("ID", r.ID)
 			w.Field("TTL", r.TTL)
@@ -204,8 +202,8 @@ func newLeaseList(s *settings) *cobra.Command {
 		Use:     "list",
 		Short:   "List all leases",
 		Example: "  coordd lease list",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
+		Args:    cli.Arguments(0, 0, "no arguments"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, _ []string) error {
 			list := c.Leases
 			if owner {
 				list = c.LeasesWithOwners
@@ -221,7 +219,7 @@ func newLeaseList(s *settings) *cobra.Command {
 	return c
 }
 
-func leasesView(r *rpcpb.LeaseLeasesResponse) output.View {
+func leasesView(r *rpcpb.LeaseLeasesResponse) cli.View {
 	type lease struct {
 		ID    int64  `json:"id"`
 		Owner string `json:"owner,omitempty"`
@@ -233,14 +231,14 @@ func leasesView(r *rpcpb.LeaseLeasesResponse) output.View {
 	for _, l := range r.Leases {
 		form.Leases = append(form.Leases, lease{l.ID, l.Owner})
 	}
-	return output.View{
-		Simple: func(w *output.Lines) {
+	return cli.View{
+		Simple: func(w *cli.Lines) {
 			w.Line("found %d leases", len(r.Leases))
 			for _, l := range r.Leases {
 				w.Line("%016x%s", l.ID, ownerText(" ", l.Owner))
 			}
 		},
-		Fields: func(w *output.Lines) {
+		Fields: func(w *cli.Lines) {
 			w.Header(r.Header)
 			for _, l := range r.Leases {
 				w.Field("ID", l.ID)
@@ -258,14 +256,14 @@ func newLeaseKeepAlive(s *settings) *cobra.Command {
 		Use:     "keep-alive <leaseID>",
 		Short:   "Renew a lease until the command is interrupted",
 		Example: "  coordd lease keep-alive 32695410dcc0ca06\n  coordd lease keep-alive --once 32695410dcc0ca06",
-		Args:    cliargs.Arguments(1, 1, "a lease ID in hexadecimal"),
+		Args:    cli.Arguments(1, 1, "a lease ID in hexadecimal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := cliargs.LeaseID(args[0])
+			id, err := cli.LeaseID(args[0])
 			if err != nil {
 				return err
 			}
 			if once {
-				return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+				return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 					r, err := c.KeepAliveOnce(ctx, id)
 					if err != nil {
 						return err
@@ -273,7 +271,7 @@ func newLeaseKeepAlive(s *settings) *cobra.Command {
 					return p.Show(keepAliveView(r))
 				})
 			}
-			return s.stream(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.stream(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				return keepAlive(ctx, c, id, p)
 			})
 		},
@@ -283,7 +281,7 @@ func newLeaseKeepAlive(s *settings) *cobra.Command {
 }
 
 // keepAlive renews a lease and prints the renewals, until a member says that the lease has ended.
-func keepAlive(ctx context.Context, c *client.Client, id client.LeaseID, p *output.Printer) error {
+func keepAlive(ctx context.Context, c *client.Client, id client.LeaseID, p *cli.Printer) error {
 	k := c.KeepAlive(ctx, id)
 	defer func() { k.Close() }()
 	for {
@@ -303,7 +301,7 @@ func keepAlive(ctx context.Context, c *client.Client, id client.LeaseID, p *outp
 			if !errors.Is(k.Err(), errs.ErrLeaseNotFound) || p.Format != "simple" {
 				return k.Err()
 			}
-			if err := p.Show(output.View{Simple: func(w *output.Lines) { w.Line("lease %016x expired or revoked.", int64(k.ID())) }}); err != nil {
+			if err := p.Show(cli.View{Simple: func(w *cli.Lines) { w.Line("lease %016x expired or revoked.", int64(k.ID())) }}); err != nil {
 				return err
 			}
 			return errLeaseGone
@@ -311,10 +309,10 @@ func keepAlive(ctx context.Context, c *client.Client, id client.LeaseID, p *outp
 	}
 }
 
-func keepAliveView(r *rpcpb.LeaseKeepAliveResponse) output.View {
-	return output.View{
-		Simple: func(w *output.Lines) { w.Line("lease %016x keepalived with TTL(%d)", r.ID, r.TTL) },
-		Fields: func(w *output.Lines) {
+func keepAliveView(r *rpcpb.LeaseKeepAliveResponse) cli.View {
+	return cli.View{
+		Simple: func(w *cli.Lines) { w.Line("lease %016x keepalived with TTL(%d)", r.ID, r.TTL) },
+		Fields: func(w *cli.Lines) {
 			w.Header(r.Header)
 			w.Field("ID", r.ID)
 			w.Field("TTL", r.TTL)
@@ -331,9 +329,9 @@ func leaseOfKey(ctx context.Context, c *client.Client, key string) (client.Lease
 	case err != nil:
 		return 0, err
 	case len(r.Kvs) == 0:
-		return 0, exit.Errorf(exit.Failed, "the key %q does not exist", key)
+		return 0, cli.Errorf(cli.ExitFailed, "the key %q does not exist", key)
 	case r.Kvs[0].Lease == 0:
-		return 0, exit.Errorf(exit.Failed, "the key %q has no lease, so it does not expire", key)
+		return 0, cli.Errorf(cli.ExitFailed, "the key %q has no lease, so it does not expire", key)
 	}
 	return client.LeaseID(r.Kvs[0].Lease), nil
 }

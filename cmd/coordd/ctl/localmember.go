@@ -11,11 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // adopt takes the secret or the certificates of a member, unless the flags name others.
@@ -50,7 +49,7 @@ const packagedHelp = "Without flags or variables for the connection, it tries th
 // that needs another one, it changes the connection to that member's, and calls ask again.
 func (s *settings) orPackagedMember(cmd *cobra.Command, ask func() error) error {
 	failed := ask()
-	if failed == nil || errors.Is(failed, exit.ErrInterrupted) || s.packaged == nil ||
+	if failed == nil || errors.Is(failed, cli.ErrInterrupted) || s.packaged == nil ||
 		slices.ContainsFunc(choosingFlags, cmd.Flags().Changed) {
 		return failed
 	}
@@ -67,11 +66,11 @@ func (s *settings) orPackagedMember(cmd *cobra.Command, ask func() error) error 
 		_, err = s.tlsFiles()
 	}
 	if err != nil {
-		terminal.Note(cmd, "Note: cannot use the settings in %s: %v", offline.PackagedSettings, err)
+		cli.Note(cmd, "Note: cannot use the settings in %s: %v", offline.PackagedSettings, err)
 		return failed
 	}
 	flags := append([]string{"--endpoints", strings.Join(s.endpoints, ",")}, s.connectionFlags()...)
-	terminal.Note(cmd, "Note: the default endpoint %s has failed, so this command uses the settings in %s: %s",
+	cli.Note(cmd, "Note: the default endpoint %s has failed, so this command uses the settings in %s: %s",
 		tried, offline.PackagedSettings, keytext.Command(flags...))
 	return ask()
 }

@@ -12,16 +12,16 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/secret"
 )
 
 func TestDiagnosisFallsBackOnThePackagedMember(t *testing.T) {
 	cfg := embed.NewTestConfig(t.TempDir())
 	cfg.SecretFile = filepath.Join(t.TempDir(), "secret")
-	must.Get(credfiles.NewSecret(cfg.SecretFile))(t)
+	must.Get(secret.NewSecret(cfg.SecretFile))(t)
 	address := testport.Address(t)
 	cfg.ListenClientURLs = []string{"https://" + address}
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs

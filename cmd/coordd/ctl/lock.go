@@ -13,11 +13,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/services/period"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // lockTTL is the default TTL of the sessions of lock and elect, in seconds. It is that of etcdctl.
@@ -29,7 +27,7 @@ const exitTimeout = 124
 // lockFlags has the flags of lock.
 type lockFlags struct {
 	ttl    int
-	holder cliargs.NameFlag
+	holder cli.NameFlag
 	limit  int64
 	delay  time.Duration
 	period time.Duration
@@ -43,17 +41,17 @@ type lockFlags struct {
 func (f *lockFlags) check(s *pflag.FlagSet, command []string) error {
 	switch periodic := s.Changed("once-per"); {
 	case f.limit < 1 || f.delay < 0 || f.delay > 24*time.Hour:
-		return exit.Errorf(exit.Arguments, "bad --limit %d or --delay %v: want at least 1, and from 0 to 24h", f.limit, f.delay)
+		return cli.Errorf(cli.ExitArguments, "bad --limit %d or --delay %v: want at least 1, and from 0 to 24h", f.limit, f.delay)
 	case f.linger < 0:
-		return exit.Errorf(exit.Arguments, "--linger is %v: it must not be negative", f.linger)
+		return cli.Errorf(cli.ExitArguments, "--linger is %v: it must not be negative", f.linger)
 	case s.Changed("linger") && len(command) == 0:
-		return cliargs.RefuseFlags(s, "without a command", "linger")
+		return cli.RefuseFlags(s, "without a command", "linger")
 	case f.runTimeout < 0 || f.runTimeout > 0 && len(command) == 0:
-		return exit.Errorf(exit.Arguments, "--run-timeout needs a command, and must not be negative")
+		return cli.Errorf(cli.ExitArguments, "--run-timeout needs a command, and must not be negative")
 	case periodic && f.period < period.Min:
-		return exit.Errorf(exit.Arguments, "--once-per is %v: it must be at least %v", f.period, period.Min)
+		return cli.Errorf(cli.ExitArguments, "--once-per is %v: it must be at least %v", f.period, period.Min)
 	case periodic && (len(command) == 0 || f.limit > 1):
-		return exit.Errorf(exit.Arguments, "--once-per needs a command, and does not work with --limit")
+		return cli.Errorf(cli.ExitArguments, "--once-per needs a command, and does not work with --limit")
 	}
 	return cmp.Or(f.wait.check(s), f.wait.exit(lockFailed, checkCommand(command)))
 }
@@ -116,12 +114,12 @@ func newLock(s *settings) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			outcome := lockFailed
-			err := s.with(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) (err error) {
+			err := s.with(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) (err error) {
 				outcome, err = s.lock(ctx, cmd, c, p, name, f, command)
 				return err
 			})
 			if outcome != lockLost && errors.Is(err, concurrency.ErrJobTimeout) {
-				return exit.With(exitTimeout, err)
+				return cli.WithExit(exitTimeout, err)
 			}
 			return f.wait.exit(outcome, err)
 		},
@@ -142,16 +140,16 @@ func newLock(s *settings) *cobra.Command {
 // between the two. So it must run before fromEnvironment, which sets the missing flags.
 func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error) {
 	if len(args) == 0 || args[0] == "" {
-		return "", nil, exit.Errorf(exit.Arguments, "%s takes a name and optionally a command. Try `%s --help`", cmd.CommandPath(), cmd.CommandPath())
+		return "", nil, cli.Errorf(cli.ExitArguments, "%s takes a name and optionally a command. Try `%s --help`", cmd.CommandPath(), cmd.CommandPath())
 	}
 	name := args[0]
 	// Whoever types "lock list jobs" wants a listing, and must not run a program "jobs" under the lock "list".
-	if name == "list" && cmd.ArgsLenAtDash() != 0 && !cliargs.IsEtcdctl(cmd) {
-		return "", nil, exit.Errorf(exit.Arguments, "lock has no sub-command list: `coordd locks NAME/` shows the holders "+
+	if name == "list" && cmd.ArgsLenAtDash() != 0 && !cli.IsEtcdctl(cmd) {
+		return "", nil, cli.Errorf(cli.ExitArguments, "lock has no sub-command list: `coordd locks NAME/` shows the holders "+
 			"and waiters of a lock. To acquire a lock with the name list, write: coordd lock -- list")
 	}
 	if err := cmd.Flags().Parse(args[1:]); err != nil {
-		return "", nil, exit.With(exit.Arguments, cliargs.AdviseFlag(cmd.Flags(), cmd.CommandPath(), err))
+		return "", nil, cli.WithExit(cli.ExitArguments, cli.AdviseFlag(cmd.Flags(), cmd.CommandPath(), err))
 	}
 	if help, err := cmd.Flags().GetBool("help"); err == nil && help {
 		return "", nil, pflag.ErrHelp // cobra only handles --help before the name
@@ -160,9 +158,9 @@ func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error)
 }
 
 // session creates a session within --command-timeout.
-func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holder cliargs.NameFlag, opts ...concurrency.SessionOption) (*concurrency.Session, error) {
+func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holder cli.NameFlag, opts ...concurrency.SessionOption) (*concurrency.Session, error) {
 	if ttl <= 0 {
-		return nil, exit.Errorf(exit.Arguments, "bad --ttl %d: want a positive number of seconds", ttl)
+		return nil, cli.Errorf(cli.ExitArguments, "bad --ttl %d: want a positive number of seconds", ttl)
 	}
 	ctx, cancel := s.callContext(ctx)
 	defer cancel()
@@ -195,7 +193,7 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 
 // lock acquires a lock and runs the command under it. Without a command, it holds the lock until
 // the lock is lost or ctx ends, which is an interrupt by the user. The outcome classifies the error.
-func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *output.Printer,
+func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *cli.Printer,
 	name string, f lockFlags, command []string,
 ) (outcome int, err error) {
 	session, m, err := s.awaitLock(ctx, c, p, name, f)
@@ -203,10 +201,10 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 		defer func() { closeSession(session, p, err) }()
 	}
 	if errors.Is(err, concurrency.ErrLocked) {
-		return lockBusy, exit.OrInterrupted(ctx, fmt.Errorf("others hold the lock %q: `coordd locks %s` shows them",
+		return lockBusy, cli.OrInterrupted(ctx, fmt.Errorf("others hold the lock %q: `coordd locks %s` shows them",
 			name, keytext.Operands(name+"/")))
 	} else if err != nil {
-		return lockFailed, exit.OrInterrupted(ctx, lost(err))
+		return lockFailed, cli.OrInterrupted(ctx, lost(err))
 	}
 	held, done := m.WhileHeld(context.WithoutCancel(ctx)) // the command can outlive ctx, and must still be killed if the lock is lost
 	defer done()
@@ -234,7 +232,7 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 }
 
 // ifDue calls use under a held lock, unless --once-per is set and the job is not due.
-func (f lockFlags) ifDue(ctx context.Context, m locker, p *output.Printer, use func() error) error {
+func (f lockFlags) ifDue(ctx context.Context, m locker, p *cli.Printer, use func() error) error {
 	if f.period == 0 {
 		return use()
 	}
@@ -245,7 +243,7 @@ func (f lockFlags) ifDue(ctx context.Context, m locker, p *output.Printer, use f
 	if err == nil && p.Attended() {
 		p.Hint("The command has already succeeded in this period. `coordd locks` shows the last run.")
 	}
-	return exit.OrInterrupted(ctx, lost(err))
+	return cli.OrInterrupted(ctx, lost(err))
 }
 
 // withinTimeout calls use with a context that ends after --run-timeout. From then on, the run has failed.
@@ -257,7 +255,7 @@ func (f lockFlags) withinTimeout(ctx context.Context, use func(context.Context) 
 	ctx, cancel := context.WithTimeoutCause(ctx, f.runTimeout, timeout)
 	defer cancel()
 	err := use(ctx)
-	switch e, ok := errors.AsType[*exit.Error](err); {
+	switch e, ok := errors.AsType[*cli.Error](err); {
 	case context.Cause(ctx) != timeout || errors.As(err, new(*loss)):
 		return err
 	case err == nil || ok && e.Err == nil:
@@ -267,7 +265,7 @@ func (f lockFlags) withinTimeout(ctx context.Context, use func(context.Context) 
 }
 
 // useLock runs the command under a lock, or prints the key and holds the lock.
-func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p *output.Printer,
+func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p *cli.Printer,
 	m locker, session *concurrency.Session, command []string, linger time.Duration,
 ) error {
 	r, err := c.Get(held, m.Key())
@@ -283,7 +281,7 @@ func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p 
 		}
 		return underLock(ctx, held, session.ValidUntil, cmd, command, env, linger)
 	}
-	if err := p.Show(output.RangeView(r, false)); err != nil {
+	if err := p.Show(cli.RangeView(r, false)); err != nil {
 		return err
 	}
 	return hold(ctx, held)
@@ -303,13 +301,13 @@ func hold(ctx, held context.Context) error {
 // closeSession ends a session and thereby releases its locks, where err is the result of the
 // command. If the session has expired, it does not contact the server: that could take long, and
 // others may wait for the end of this process.
-func closeSession(session *concurrency.Session, p *output.Printer, err error) {
+func closeSession(session *concurrency.Session, p *cli.Printer, err error) {
 	if errors.Is(err, concurrency.ErrSessionExpired) {
 		session.Orphan()
 		return
 	}
 	if err := session.Close(); err != nil {
-		text, _ := exit.Explain(err)
+		text, _ := cli.Explain(err)
 		p.Note("Cannot release the session, so others may have to wait for up to %v: %s", session.TTL(), text)
 	}
 }

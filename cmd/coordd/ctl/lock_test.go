@@ -14,8 +14,8 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // background runs a command until stop is called; first is closed at its first line of output. end
@@ -106,14 +106,14 @@ func TestLockCommand(t *testing.T) {
 	}
 	tl.wait("m/", 0)
 	for _, args := range [][]string{{"lock"}, {"lock", "m", "--ttl", "0"}, {"lock", "m", "--no-such-flag"}} {
-		if _, _, code := tl.run(context.Background(), "", args...); code != exit.Arguments {
+		if _, _, code := tl.run(context.Background(), "", args...); code != cli.ExitArguments {
 			t.Errorf("%q: exit %d", args, code)
 		}
 	}
 	// A command that is not there is told before the lock is waited for.
 	_, _, _ = tl.background(1, "lock", "m")
 	tl.wait("m/", 1)
-	if _, errOut, code := tl.run(context.Background(), "", "lock", "m", "/no/such/program"); code != exit.IO || !strings.Contains(errOut, "/no/such/program") {
+	if _, errOut, code := tl.run(context.Background(), "", "lock", "m", "/no/such/program"); code != cli.ExitIO || !strings.Contains(errOut, "/no/such/program") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 	if _, _, code := tl.run(context.Background(), "", "lock", "--", "list", "true"); code != 0 {
@@ -127,10 +127,10 @@ func TestLockFlagsAfterName(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	tl.env["COORDD_ENDPOINTS"] = "up:1"
-	if out, errOut, code := tl.run(ctx, "", "lock", "m", "--endpoints", "down:1", "--command-timeout", "200ms", "echo", "ran"); code != exit.Failed || out != "" {
+	if out, errOut, code := tl.run(ctx, "", "lock", "m", "--endpoints", "down:1", "--command-timeout", "200ms", "echo", "ran"); code != cli.ExitFailed || out != "" {
 		t.Errorf("exit %d, %q, %s", code, out, errOut)
 	}
-	if out, errOut, code := tl.run(ctx, "", "lock", "m", "-w", "nonsense", "echo", "ran"); code != exit.Feature || out != "" || !strings.Contains(errOut, "nonsense") {
+	if out, errOut, code := tl.run(ctx, "", "lock", "m", "-w", "nonsense", "echo", "ran"); code != cli.ExitFeature || out != "" || !strings.Contains(errOut, "nonsense") {
 		t.Errorf("exit %d, %q, %s", code, out, errOut)
 	}
 	if out, errOut, code := tl.run(ctx, "", "lock", "m", "--help"); code != 0 || !strings.Contains(out, "Usage:") {
@@ -167,7 +167,7 @@ func TestLockLost(t *testing.T) {
 		t.Fatalf("%v %v", r, err)
 	}
 	out, errOut, code := end()
-	if code != exit.Failed || out != "begun\n" || !strings.Contains(errOut, "was killed: session expired") {
+	if code != cli.ExitFailed || out != "begun\n" || !strings.Contains(errOut, "was killed: session expired") {
 		t.Errorf("exit %d, %q, %s", code, out, errOut)
 	}
 	if time.Since(start) >= stopTime {
@@ -181,7 +181,7 @@ func TestLockLost(t *testing.T) {
 	if r, err := tl.node.Client().Delete(ctx, "m/", client.WithPrefix()); err != nil || r.Deleted != 1 {
 		t.Fatalf("%v %v", r, err)
 	}
-	if _, errOut, code := end(); code != exit.Failed || !strings.Contains(errOut, "session expired") {
+	if _, errOut, code := end(); code != cli.ExitFailed || !strings.Contains(errOut, "session expired") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 }
@@ -201,7 +201,7 @@ func TestLockInterrupted(t *testing.T) {
 // A command can end before the processes that it has started. The lock is released only after they
 // have ended, too.
 func TestLockWaitsForBackground(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	const background = `(trap "sleep 0.2; echo > %s; exit" TERM; echo > %s; while :; do sleep 0.01; done) >/dev/null 2>&1 &
 		while [ ! -e %[2]s ]; do sleep 0.01; done; `
@@ -264,14 +264,14 @@ func TestLockLostAfterInterrupt(t *testing.T) {
 	if _, err := tl.node.Client().Delete(context.Background(), "m/", client.WithPrefix()); err != nil {
 		t.Fatal(err)
 	}
-	if _, errOut, code := end(); code != exit.Failed || !strings.Contains(errOut, "was killed: session expired") || time.Since(start) >= stopTime {
+	if _, errOut, code := end(); code != cli.ExitFailed || !strings.Contains(errOut, "was killed: session expired") || time.Since(start) >= stopTime {
 		t.Errorf("exit %d after %v, %s", code, time.Since(start), errOut)
 	}
 }
 
 // When the server does not respond any more the loss is told, and nothing else is waited for.
 func TestLossOfServer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	var ends []func() (string, string, int)
 	for _, args := range [][]string{{"lock", "a"}, {"lock", "b", "sh", "-c", "echo begun; sleep 60"}, {"elect", "c", "me"}} {
@@ -281,7 +281,7 @@ func TestLossOfServer(t *testing.T) {
 	}
 	tl.mute.Store(true)
 	for _, end := range ends {
-		if out, errOut, code := end(); code != exit.Failed || !strings.Contains(errOut, "session expired: no server responded") || strings.Count(errOut, "\n") != 1 {
+		if out, errOut, code := end(); code != cli.ExitFailed || !strings.Contains(errOut, "session expired: no server responded") || strings.Count(errOut, "\n") != 1 {
 			t.Errorf("exit %d, %q, %s", code, out, errOut)
 		}
 	}
@@ -304,7 +304,7 @@ func TestElectCommand(t *testing.T) {
 	}
 	tl.wait("e/", 0)
 	stopListening()
-	if got, _, code := listened(); code != exit.Interrupted || got != out {
+	if got, _, code := listened(); code != cli.ExitInterrupted || got != out {
 		t.Errorf("exit %d, heard %q, want %q", code, got, out)
 	}
 	jsonBegun, stopJSON, jsonEnd := tl.background(1, "elect", "--listen", "e", "-w", "json")
@@ -314,7 +314,7 @@ func TestElectCommand(t *testing.T) {
 		t.Errorf("heard %q", got)
 	}
 	for _, args := range [][]string{{"elect"}, {"elect", "e"}, {"elect", "-l", "e", "v"}} {
-		if _, _, code := tl.run(context.Background(), "", args...); code != exit.Arguments {
+		if _, _, code := tl.run(context.Background(), "", args...); code != cli.ExitArguments {
 			t.Errorf("%q: exit %d", args, code)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // wantLock runs lock with arguments that are separated by bars. It checks the exit code and a part of the
@@ -29,7 +29,7 @@ func (tl *tool) wantLock(args string, code int, text string) {
 }
 
 func TestLockOncePer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	for _, flags := range []string{"--once-per=1d", "--once-per=1d|--try|--delay=1h"} {
 		tl.wantLock(flags+"|j|sh|-c|exit 3", 3, "")
@@ -42,9 +42,9 @@ func TestLockOncePer(t *testing.T) {
 		tl.want("locks|j/", 0, "nobody holds")
 		tl.want("del|j.last-run", 0, "1")
 	}
-	tl.wantLock("--once-per=0|j|true", exit.Arguments, "at least 1s")
-	tl.wantLock("--once-per=1h|j", exit.Arguments, "needs a command")
-	tl.wantLock("--once-per=1h|--limit=2|j|true", exit.Arguments, "--limit")
+	tl.wantLock("--once-per=0|j|true", cli.ExitArguments, "at least 1s")
+	tl.wantLock("--once-per=1h|j", cli.ExitArguments, "needs a command")
+	tl.wantLock("--once-per=1h|--limit=2|j|true", cli.ExitArguments, "--limit")
 	tl.wantLock("--once-per=1h|j/|true", 1, "slash")
 	tl.want("put|other/data|x", 0, "")
 	tl.wantLock("--once-per=1h|--try|other|true", 77, `"other/data" blocks the job`)
@@ -79,7 +79,7 @@ func TestLockOncePer(t *testing.T) {
 }
 
 func TestLockLingers(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	done := filepath.Join(tl.dir, "done")
 	tl.wantLock("m|sh|-c|(sleep 0.2; touch "+done+") >/dev/null 2>&1 &", 0, "")
@@ -94,12 +94,12 @@ func TestLockLingers(t *testing.T) {
 }
 
 func TestLockFailsIfItEndsPartOfItsJob(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	newTool(t).wantLock("m|sh|-c|sleep 600 >/dev/null 2>&1 &", 1, "may be incomplete")
 }
 
 func TestLockTimeoutOutlastsOutage(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2")
 		ctx, c := l.t.Context(), l.nodes["m1"].Client()

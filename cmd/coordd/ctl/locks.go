@@ -10,17 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/locklist"
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/lockview"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/operator/locklist"
-	"github.com/coordd/coordd/internal/operator/servicelist"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // searchTime is the time for which the commands locks and doctor search for jobs and groups.
@@ -47,22 +41,22 @@ the job is running or not due yet.
 
 The exit code is 1 if a listed lock could not be read. --command-timeout limits each response, not the whole command.`,
 		Example: "  coordd locks\n  coordd locks jobs/ -w table\n  coordd locks --limit 0 --queue-limit 0 -w json\n  coordd locks --forget jobs/old-report",
-		Args:    cliargs.Arguments(0, 1, "at most a prefix"),
+		Args:    cli.Arguments(0, 1, "at most a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 || entries < 0 {
-				return exit.Errorf(exit.Arguments, "--limit and --queue-limit must not be negative: set them to 0 for no limit")
+				return cli.Errorf(cli.ExitArguments, "--limit and --queue-limit must not be negative: set them to 0 for no limit")
 			}
-			if err := cliargs.RefuseFlags(cmd.Flags(), "with --forget", "limit", "queue-limit"); err != nil && forget {
+			if err := cli.RefuseFlags(cmd.Flags(), "with --forget", "limit", "queue-limit"); err != nil && forget {
 				return err
 			}
 			prefix := ""
 			if len(args) > 0 {
 				prefix = args[0]
 			} else if forget {
-				return exit.Errorf(exit.Arguments, "--forget needs the name of a job")
+				return cli.Errorf(cli.ExitArguments, "--forget needs the name of a job")
 			}
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				search := servicelist.Search{
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
+				search := locklist.ServiceSearch{
 					Client:  c,
 					Now:     time.Now(),
 					Timeout: s.commandTimeout,
@@ -78,7 +72,7 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 				if limit > 0 {
 					search.Until = time.Now().Add(searchTime)
 				}
-				searched := waiting.BeginUsual(ctx, "searching for periodic jobs and groups")
+				searched := cli.BeginUsualWait(ctx, "searching for periodic jobs and groups")
 				err = search.Prefix(ctx, prefix)
 				searched()
 				if err = cmp.Or(err, search.Unread); err != nil {
@@ -100,7 +94,7 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 // findLocks returns at most limit locks below a prefix, each with at most entries holders and waiters.
 func (s *settings) findLocks(
 	ctx context.Context, cmd *cobra.Command, c *client.Client, prefix string, limit, entries int64,
-) (*lockview.Listing, error) {
+) (*lockListing, error) {
 	list := func(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
 		ctx, cancel := s.callContext(ctx)
 		defer cancel()
@@ -109,13 +103,13 @@ func (s *settings) findLocks(
 	names, more, err := locklist.Find(ctx, list, []byte(prefix), nil, limit)
 	switch {
 	case errors.Is(err, locklist.ErrUnsupported):
-		return nil, exit.Advise(err, "show the keys of one lock with `get --prefix NAME/`")
+		return nil, cli.Advise(err, "show the keys of one lock with `get --prefix NAME/`")
 	case errors.Is(err, errs.ErrPermissionDenied):
-		return nil, exit.Advise(err, fmt.Sprintf("the user may not read all keys that begin with %q: pass a prefix that its roles permit, as in `locks jobs/`", prefix))
+		return nil, cli.Advise(err, fmt.Sprintf("the user may not read all keys that begin with %q: pass a prefix that its roles permit, as in `locks jobs/`", prefix))
 	case err != nil:
 		return nil, err
 	}
-	progress := terminal.NewCount(cmd, "locks read")
+	progress := cli.NewCount(cmd, "locks read")
 	defer progress.End()
 	locks, err := locklist.Read(ctx, list, names, locklist.Options{
 		Entries:  entries,
@@ -123,5 +117,5 @@ func (s *settings) findLocks(
 		Progress: progress.Update,
 	})
 	released := func(l locklist.Lock) bool { return l.Holding == 0 && l.Err == nil }
-	return &lockview.Listing{Prefix: prefix, Locks: slices.DeleteFunc(locks, released), More: more}, err
+	return &lockListing{Prefix: prefix, Locks: slices.DeleteFunc(locks, released), More: more}, err
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/lockpb"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -83,7 +83,7 @@ $`, "locks")
 	tl.match(0, `(?s)^"Lock" : "scheduler"\n"Kind" : "election".*"Name" : "boss".*"Value" : "10.0.0.1:80".*"More" : 0\n$`, "locks", "sch", "-w", "fields")
 	tl.match(0, `begins with none\n$`, "locks", "none")
 	tl.match(0, `no wildcard.* write: jobs/\n$`, "locks", "jobs/*")
-	tl.match(exit.Arguments, "0 for no limit", "locks", "--limit", "-1")
+	tl.match(cli.ExitArguments, "0 for no limit", "locks", "--limit", "-1")
 	var got struct {
 		Locks []struct {
 			Name             []byte
@@ -113,8 +113,8 @@ func TestLocksOfRestrictedUser(t *testing.T) {
 		tl.match(0, "", strings.Fields(line)...)
 	}
 	tl.match(0, `^lock jobs/a\n  holder .* name mine since .*\n$`, "locks", "jobs/a/", "--user", "u:p")
-	tl.match(exit.Failed, "pass a prefix that its roles permit", "locks", "--user", "u:p")
-	tl.match(exit.Failed, "permission denied", "locks", "jobs/", "--user", "u:p")
+	tl.match(cli.ExitFailed, "pass a prefix that its roles permit", "locks", "--user", "u:p")
+	tl.match(cli.ExitFailed, "permission denied", "locks", "jobs/", "--user", "u:p")
 }
 
 func TestLeaseNames(t *testing.T) {
@@ -130,7 +130,7 @@ func TestLeaseNames(t *testing.T) {
 	for _, args := range [][]string{
 		{"lease", "grant", "60", "--name", strings.Repeat("x", 257)}, {"lock", "--holder", "\xff", "a"}, {"elect", "--holder", "\xff", "a", "b"},
 	} {
-		tl.match(exit.Arguments, "at most 256 bytes of UTF-8", args...)
+		tl.match(cli.ExitArguments, "at most 256 bytes of UTF-8", args...)
 	}
 }
 

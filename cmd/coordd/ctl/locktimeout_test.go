@@ -7,13 +7,13 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestLockRunTimeout(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	for _, flags := range []string{"", "--try|", "--limit=2|", "--once-per=1d|"} {
 		tl.wantLock(flags+"--run-timeout=100ms|j|sleep|600", 124, "timeout of 100ms")
@@ -22,8 +22,8 @@ func TestLockRunTimeout(t *testing.T) {
 	}
 	tl.want("get|j.last-run", 0, `"failures":3`)
 	tl.wantLock("--once-per=1d|--run-timeout=1d|j|echo|ran", 0, "ran")
-	tl.wantLock("--run-timeout=1h|j", exit.Arguments, "needs a command")
-	tl.wantLock("--run-timeout=-1s|j|true", exit.Arguments, "negative")
+	tl.wantLock("--run-timeout=1h|j", cli.ExitArguments, "needs a command")
+	tl.wantLock("--run-timeout=-1s|j|true", cli.ExitArguments, "negative")
 }
 
 func TestLockWarnsAfterAPeriod(t *testing.T) {

@@ -15,11 +15,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/services/period"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 // The outcomes of lock that have an exit code of their own, in the order of these codes.
@@ -54,11 +52,11 @@ func (f *waitFlags) check(s *pflag.FlagSet) error {
 	f.distinct = f.limited || s.Changed("exit-codes")
 	switch {
 	case f.try && s.Changed("timeout"):
-		return exit.Errorf(exit.Arguments, "--try does not wait, and --timeout does: set only one of them")
+		return cli.Errorf(cli.ExitArguments, "--try does not wait, and --timeout does: set only one of them")
 	case f.timeout < 0:
-		return exit.Errorf(exit.Arguments, "--timeout is %v: it must not be negative", f.timeout)
+		return cli.Errorf(cli.ExitArguments, "--timeout is %v: it must not be negative", f.timeout)
 	case f.codes < 1 || f.codes+lockFailed > 125: // shells use the higher ones
-		return exit.Errorf(exit.Arguments, "--exit-codes is %d: it must be from 1 to %d", f.codes, 125-lockFailed)
+		return cli.Errorf(cli.ExitArguments, "--exit-codes is %d: it must be from 1 to %d", f.codes, 125-lockFailed)
 	}
 	return nil
 }
@@ -68,10 +66,10 @@ const outagePause = 250 * time.Millisecond
 
 // awaitLock acquires a lock. Until --timeout has passed, it tries again after an outage, with a new session if
 // necessary. The caller must close the session unless it is nil, also after an error.
-func (s *settings) awaitLock(ctx context.Context, c *client.Client, p *output.Printer, name string, f lockFlags) (session *concurrency.Session, m locker, err error) {
+func (s *settings) awaitLock(ctx context.Context, c *client.Client, p *cli.Printer, name string, f lockFlags) (session *concurrency.Session, m locker, err error) {
 	warn, end := waitWarnings(p)
 	defer end()
-	defer waiting.BeginUsual(ctx, fmt.Sprintf("waiting for the lock %q", name))()
+	defer cli.BeginUsualWait(ctx, fmt.Sprintf("waiting for the lock %q", name))()
 	if f.period > 0 {
 		defer time.AfterFunc(f.period, func() { warn(period.LongWait(name, f.period)) }).Stop()
 	}
@@ -102,7 +100,7 @@ func (s *settings) awaitLock(ctx context.Context, c *client.Client, p *output.Pr
 
 // waitWarnings returns a function that prints the warnings of a wait, from any goroutine. After end has returned, it
 // prints nothing.
-func waitWarnings(p *output.Printer) (warn func(error), end func()) {
+func waitWarnings(p *cli.Printer) (warn func(error), end func()) {
 	var mu sync.Mutex
 	out := p.ErrOut
 	warn = func(err error) {
@@ -147,11 +145,11 @@ func (f *waitFlags) acquire(ctx context.Context, m locker, deadline time.Time, a
 // exit returns err with the exit code of an outcome, if the flags ask for that. The result of the command, an
 // interrupt and incorrect arguments keep their codes.
 func (f *waitFlags) exit(outcome int, err error) error {
-	e, hasCode := errors.AsType[*exit.Error](err)
-	if !f.distinct || err == nil || hasCode && (e.Err == nil || e.Code >= exit.Arguments) {
+	e, hasCode := errors.AsType[*cli.Error](err)
+	if !f.distinct || err == nil || hasCode && (e.Err == nil || e.Code >= cli.ExitArguments) {
 		return err
 	}
-	return exit.With(f.codes+outcome, err)
+	return cli.WithExit(f.codes+outcome, err)
 }
 
 // checkJobName returns an error if --once-per is set, and cannot work with a name.

@@ -13,14 +13,14 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/top"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/top"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestLockExitCodes(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	begun, _, _ := tl.background(1, "lock", "--ttl=600", "taken")
 	<-begun
@@ -41,9 +41,9 @@ func TestLockExitCodes(t *testing.T) {
 		{"--try|free|sh|-c|kill -KILL $$", 137, "signal"},
 		{"--try|free|/no/such/program", 77, "cannot run"},
 		{"--try|--endpoints=down:1|--command-timeout=50ms|free|true", 77, "deadline exceeded"},
-		{"--try|--timeout=1s|free", exit.Arguments, "only one"},
-		{"--timeout=-1s|free", exit.Arguments, "negative"},
-		{"--exit-codes=124|free", exit.Arguments, "from 1 to 123"},
+		{"--try|--timeout=1s|free", cli.ExitArguments, "only one"},
+		{"--timeout=-1s|free", cli.ExitArguments, "negative"},
+		{"--exit-codes=124|free", cli.ExitArguments, "from 1 to 123"},
 	} {
 		_, errOut, code := tl.run(t.Context(), "", strings.Split("lock|--command-timeout=1m|"+c.args, "|")...)
 		if code != c.code || !strings.Contains(errOut, c.text) {
@@ -65,7 +65,7 @@ func TestLockExitCodes(t *testing.T) {
 }
 
 func TestLockTimeout(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		ctx, c := l.t.Context(), l.nodes["m1"].Client()
@@ -86,7 +86,7 @@ func TestLockTimeout(t *testing.T) {
 
 // top counts each waiter once, whether it waits in a call or with a watch.
 func TestTopCountsWaiters(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		ctx := l.t.Context()

@@ -8,17 +8,14 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/browse"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/ls"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 func newLs(s *settings) *cobra.Command {
-	var l ls.Listing
+	var l lsListing
 	var tree bool
 	c := &cobra.Command{
 		Use:        "ls [flags] [prefix]",
@@ -34,20 +31,20 @@ field "folder" tells the two apart. Large folders are slow only with --count, --
 The list has only keys that the user may read. It is not of one revision: keys that are created or deleted meanwhile may
 or may not appear. --command-timeout limits each response, not the whole command.`,
 		Example: "  coordd ls\n  coordd ls /config/ --count --size\n  coordd ls /registry/ --tree --depth 2",
-		Args:    cliargs.Arguments(0, 1, "at most a prefix"),
+		Args:    cli.Arguments(0, 1, "at most a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case s.Format != "simple" && s.Format != "json":
-				return exit.Errorf(exit.Feature, "%s not supported as output format: use simple or json", s.Format)
+				return cli.Errorf(cli.ExitFeature, "%s not supported as output format: use simple or json", s.Format)
 			case l.Depth < 1:
-				return exit.Errorf(exit.Arguments, "--depth is %d: it must be at least 1", l.Depth)
+				return cli.Errorf(cli.ExitArguments, "--depth is %d: it must be at least 1", l.Depth)
 			case !tree && !cmd.Flags().Changed("depth"):
 				l.Depth = 1
 			}
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				defer s.awaitOutput(ctx, p)()
 				prefix, empty := []byte(strings.Join(args, "")), true
-				keys := history.Keys{
+				keys := browse.HistoryKeys{
 					Client:  c,
 					Key:     string(prefix),
 					Prefix:  true,
@@ -59,9 +56,9 @@ or may not appear. --command-timeout limits each response, not the whole command
 				}
 				l.Client = c
 				l.Timeout = s.commandTimeout
-				l.Show = func(e ls.Entry) error {
+				l.Show = func(e lsEntry) error {
 					empty = false
-					return p.Show(output.View{JSON: e, Simple: func(w *output.Lines) { writeEntry(w, e, tree) }})
+					return p.Show(cli.View{JSON: e, Simple: func(w *cli.Lines) { writeEntry(w, e, tree) }})
 				}
 				if err = l.Run(ctx, prefix, only); err == nil && only != nil {
 					p.Hint(fmt.Sprintf("The list has only the keys that user %q may read.", s.userName()))
@@ -80,7 +77,7 @@ or may not appear. --command-timeout limits each response, not the whole command
 }
 
 // writeEntry adds the line of an entry of ls.
-func writeEntry(l *output.Lines, e ls.Entry, tree bool) {
+func writeEntry(l *cli.Lines, e lsEntry, tree bool) {
 	before, name := "", e.Key
 	if e.Keys != nil {
 		before += fmt.Sprintf("%8d  ", *e.Keys)

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestLs(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	want := func(code int, pattern, line string) { t.Helper(); tl.match(code, pattern, strings.Fields(line)...) }
 	want(0, `^$`, "ls")
@@ -25,8 +25,8 @@ func TestLs(t *testing.T) {
 	want(0, `^{"key":"L2Fi","folder":false,"keys":1}\n$`, "ls /ab --count -w json")
 	want(0, `^\\x2f\\x61\\x62\n$`, "ls /ab --hex")
 	want(0, `^No key begins with "\\x1b"`, "ls \x1b")
-	want(exit.Feature, "simple or json", "ls -w table")
-	want(exit.Arguments, "at least 1", "ls --depth 0")
+	want(cli.ExitFeature, "simple or json", "ls -w table")
+	want(cli.ExitArguments, "at least 1", "ls --depth 0")
 
 	for _, line := range []string{
 		"user add u:p", "role add r", "user grant-role u r", "role grant-permission r read /a/b/ --prefix",
@@ -60,6 +60,6 @@ func TestPatternsGetOneHint(t *testing.T) {
 
 func TestRepeatedFlagWarns(t *testing.T) {
 	tl := newTool(t)
-	tl.match(exit.Arguments, `^Warning: --prefix is repeated`, "tenant", "add", "t", "--prefix", "/a/", "--prefix", "/b/")
-	tl.match(exit.Arguments, `^Error`, "tenant", "add", "t", "--prefix", "/a/", "--prefix", "/a/")
+	tl.match(cli.ExitArguments, `^Warning: --prefix is repeated`, "tenant", "add", "t", "--prefix", "/a/", "--prefix", "/b/")
+	tl.match(cli.ExitArguments, `^Error`, "tenant", "add", "t", "--prefix", "/a/", "--prefix", "/a/")
 }

@@ -9,9 +9,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 func newAlarm(s *settings) *cobra.Command {
@@ -20,14 +18,14 @@ func newAlarm(s *settings) *cobra.Command {
 			Use:     use,
 			Short:   short,
 			Example: "  coordd alarm " + use,
-			Args:    cliargs.Arguments(0, 0, "no arguments"),
-			RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
+			Args:    cli.Arguments(0, 0, "no arguments"),
+			RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (cli.View, error) {
 				r, err := ask(ctx, c)
 				return alarmView(r), err
 			}),
 		}
 	}
-	return cliargs.Group("alarm", "List and clear alarms",
+	return cli.GroupCommand("alarm", "List and clear alarms",
 		alarm("list", "List the active alarms", func(ctx context.Context, c *client.Client) (*rpcpb.AlarmResponse, error) {
 			return c.Alarms(ctx)
 		}),
@@ -36,14 +34,14 @@ func newAlarm(s *settings) *cobra.Command {
 		}))
 }
 
-func alarmView(r *rpcpb.AlarmResponse) output.View {
-	return output.View{
-		Simple: func(w *output.Lines) {
+func alarmView(r *rpcpb.AlarmResponse) cli.View {
+	return cli.View{
+		Simple: func(w *cli.Lines) {
 			for _, a := range r.Alarms {
 				w.Line("memberID:%d alarm:%s ", a.MemberID, a.Alarm)
 			}
 		},
-		Fields: func(w *output.Lines) {
+		Fields: func(w *cli.Lines) {
 			w.Header(r.Header)
 			for _, a := range r.Alarms {
 				w.ID("MemberID", a.MemberID)
@@ -63,14 +61,14 @@ func newMoveLeader(s *settings) *cobra.Command {
 		Long: "Transfers the leadership to a member. The current leader must be in --endpoints. A voter with a higher\n" +
 			"--leader-priority gets it back after some seconds.",
 		Example: "  coordd move-leader m2 --endpoints m1:2379,m2:2379,m3:2379",
-		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
-		RunE: onMember(s, func(ctx context.Context, c *client.Client, to uint64) (output.View, error) {
+		Args:    cli.Arguments(1, 1, "the name or id of a member"),
+		RunE: onMember(s, func(ctx context.Context, c *client.Client, to uint64) (cli.View, error) {
 			leader, id, err := findLeader(ctx, c, c.Endpoints())
 			if err != nil {
-				return output.View{}, err
+				return cli.View{}, err
 			}
 			r, err := c.MoveLeader(ctx, leader, to)
-			return output.Done(r, "Leadership transferred from %x to %x", id, to), err
+			return cli.DoneView(r, "Leadership transferred from %x to %x", id, to), err
 		}),
 	}
 }
@@ -94,5 +92,5 @@ func findLeader(ctx context.Context, c *client.Client, endpoints []string) (stri
 	if last != nil {
 		return "", 0, last
 	}
-	return "", 0, exit.Errorf(exit.Arguments, "no leader endpoint given at %v; name all members with --endpoints", endpoints)
+	return "", 0, cli.Errorf(cli.ExitArguments, "no leader endpoint given at %v; name all members with --endpoints", endpoints)
 }

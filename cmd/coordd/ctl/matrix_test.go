@@ -17,7 +17,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 var paths = []path{
@@ -190,7 +190,7 @@ func TestMatrix(t *testing.T) {
 	for _, p := range paths {
 		t.Run(p.name, func(t *testing.T) {
 			if p.name != "direct" {
-				testlong.Skip(t)
+				testenv.SkipLong(t)
 			}
 			t.Parallel()
 			runPath(t, p)

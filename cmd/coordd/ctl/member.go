@@ -10,13 +10,11 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/ops"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 func newMember(s *settings) *cobra.Command {
-	return cliargs.Group("member", "Show and change the members of the cluster",
+	return cli.GroupCommand("member", "Show and change the members of the cluster",
 		newMemberAdd(s), newMemberRemove(s), newMemberUpdate(s), newMemberPromote(s), newMemberList(s))
 }
 
@@ -27,9 +25,9 @@ func newMemberList(s *settings) *cobra.Command {
 		Short:   "List the members",
 		Long:    "Prints for each member: id, whether it has ever started, name, peer URLs, client URLs, and whether it is a learner.",
 		Example: "  coordd member list -w table",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			local, err := ops.Consistency(how)
+			local, err := parseConsistency(how)
 			if err != nil {
 				return err
 			}
@@ -37,7 +35,7 @@ func newMemberList(s *settings) *cobra.Command {
 			if local {
 				opts = append(opts, client.FromOneMember())
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				r, err := c.MemberList(ctx, opts...)
 				if err != nil {
 					return err
@@ -50,7 +48,7 @@ func newMemberList(s *settings) *cobra.Command {
 	return c
 }
 
-func memberListView(r *rpcpb.MemberListResponse, hex bool) output.View {
+func memberListView(r *rpcpb.MemberListResponse, hex bool) cli.View {
 	rows := [][]string{{"ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"}}
 	for _, m := range r.Members {
 		status := "started"
@@ -61,9 +59,9 @@ func memberListView(r *rpcpb.MemberListResponse, hex bool) output.View {
 			fmt.Sprintf("%x", m.ID), status, m.Name, strings.Join(m.PeerURLs, ","), strings.Join(m.ClientURLs, ","), strconv.FormatBool(m.IsLearner),
 		})
 	}
-	v := output.View{
-		Simple: func(w *output.Lines) { w.Rows(rows[1:]...) },
-		Fields: func(w *output.Lines) {
+	v := cli.View{
+		Simple: func(w *cli.Lines) { w.Rows(rows[1:]...) },
+		Fields: func(w *cli.Lines) {
 			w.Header(r.Header)
 			for _, m := range r.Members {
 				w.ID("ID", m.ID)

@@ -12,10 +12,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 func newMemberAdd(s *settings) *cobra.Command {
@@ -28,12 +26,12 @@ func newMemberAdd(s *settings) *cobra.Command {
 			"when it has the data of the others. A learner or a read replica becomes a voter only with " +
 			"`member promote`.",
 		Example: "  coordd member add m4 --peer-urls http://10.0.0.4:2380",
-		Args:    cliargs.Arguments(1, 1, "the name of the new member"),
+		Args:    cli.Arguments(1, 1, "the name of the new member"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(urls) == 0 {
-				return exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
+				return cli.Errorf(cli.ExitArguments, "member peer urls not provided; set --peer-urls")
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				if ifMissing {
 					if present, err := showIfPresent(ctx, c, p, args[0], urls); present || err != nil {
 						return err
@@ -79,14 +77,14 @@ func newMemberAdd(s *settings) *cobra.Command {
 
 // showIfPresent reports whether a member has a name or one of the peer URLs, and prints that. A majority confirms the
 // list.
-func showIfPresent(ctx context.Context, c *client.Client, p *output.Printer, name string, urls []string) (present bool, err error) {
+func showIfPresent(ctx context.Context, c *client.Client, p *cli.Printer, name string, urls []string) (present bool, err error) {
 	r, err := c.MemberList(ctx)
 	if err != nil {
 		return false, err
 	}
 	for _, m := range r.Members {
 		if name != "" && m.Name == name || slices.ContainsFunc(m.PeerURLs, func(url string) bool { return slices.Contains(urls, url) }) {
-			return true, p.Show(output.Done(r, "Member %16x is already in cluster %16x", m.ID, r.Header.GetClusterId()))
+			return true, p.Show(cli.DoneView(r, "Member %16x is already in cluster %16x", m.ID, r.Header.GetClusterId()))
 		}
 	}
 	return false, nil
@@ -94,7 +92,7 @@ func showIfPresent(ctx context.Context, c *client.Client, p *output.Printer, nam
 
 // memberAddView returns the view of a new member. The simple form contains the environment variables
 // for its first start.
-func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) output.View {
+func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) cli.View {
 	what := "added to"
 	if r.Member.GetIsReplica() {
 		what = "added as replica to"
@@ -106,7 +104,7 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) o
 		v.JSON = membersInHex(r.Header, r.Member, r.Members)
 	}
 	show := v.Simple
-	v.Simple = func(w *output.Lines) {
+	v.Simple = func(w *cli.Lines) {
 		show(w)
 		var initial []string
 		list := func(name string, m *rpcpb.Member) {
@@ -143,9 +141,9 @@ func newMemberRemove(s *settings) *cobra.Command {
 		Example: "  coordd member remove m3",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if missing {
-				return cliargs.Arguments(0, 0, "no arguments with --missing")(cmd, args)
+				return cli.Arguments(0, 0, "no arguments with --missing")(cmd, args)
 			}
-			return cliargs.Arguments(1, 1, "the name or id of a member")(cmd, args)
+			return cli.Arguments(1, 1, "the name or id of a member")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if missing {
@@ -156,9 +154,9 @@ func newMemberRemove(s *settings) *cobra.Command {
 					return err
 				}
 			}
-			return onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
+			return onMember(s, func(ctx context.Context, c *client.Client, id uint64) (cli.View, error) {
 				if err := s.checkRemoval(ctx, cmd, c, id, keep); err != nil {
-					return output.View{}, err
+					return cli.View{}, err
 				}
 				r, err := c.MemberRemove(ctx, id)
 				return memberView(r, id, r.GetMembers(), "removed from", s.Hex), err
@@ -173,13 +171,13 @@ func newMemberRemove(s *settings) *cobra.Command {
 
 // showIfAbsent reports whether no member has arg as its name or id, and prints that. A majority confirms the list.
 func (s *settings) showIfAbsent(cmd *cobra.Command, arg string) (absent bool, err error) {
-	err = s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+	err = s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 		r, err := c.MemberList(ctx)
 		if err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(r.Members, func(m *rpcpb.Member) bool { return m.ID != 0 }) {
-			return exit.Errorf(exit.Arguments, "--if-exists needs the list of members, but a proxy lists itself: set --endpoints to members")
+			return cli.Errorf(cli.ExitArguments, "--if-exists needs the list of members, but a proxy lists itself: set --endpoints to members")
 		}
 		id, notID := strconv.ParseUint(arg, 16, 64)
 		is := func(m *rpcpb.Member) bool {
@@ -192,7 +190,7 @@ func (s *settings) showIfAbsent(cmd *cobra.Command, arg string) (absent bool, er
 			return err
 		}
 		absent = true
-		return p.Show(output.Done(r, "Cluster %16x has no member %q", r.Header.GetClusterId(), arg))
+		return p.Show(cli.DoneView(r, "Cluster %16x has no member %q", r.Header.GetClusterId(), arg))
 	})
 	return absent, err
 }
@@ -203,10 +201,10 @@ func newMemberUpdate(s *settings) *cobra.Command {
 		Use:     "update <name or id>",
 		Short:   "Replace the peer URLs of a member",
 		Example: "  coordd member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
-		Args:    cliargs.Arguments(1, 1, "the name or id of a member"),
-		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
+		Args:    cli.Arguments(1, 1, "the name or id of a member"),
+		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (cli.View, error) {
 			if len(urls) == 0 {
-				return output.View{}, exit.Errorf(exit.Arguments, "member peer urls not provided; set --peer-urls")
+				return cli.View{}, cli.Errorf(cli.ExitArguments, "member peer urls not provided; set --peer-urls")
 			}
 			r, err := c.MemberUpdate(ctx, id, urls...)
 			return memberView(r, id, r.GetMembers(), "updated in", s.Hex), err
@@ -222,8 +220,8 @@ func newMemberPromote(s *settings) *cobra.Command {
 		Short:   "Make a learner a voter",
 		Long:    "Makes a learner a voter. The learner must have caught up with the leader.",
 		Example: "  coordd member promote 8e9e05c52164694d",
-		Args:    cliargs.Arguments(1, 1, "the name or id of a learner"),
-		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (output.View, error) {
+		Args:    cli.Arguments(1, 1, "the name or id of a learner"),
+		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (cli.View, error) {
 			r, err := c.MemberPromote(ctx, id)
 			return memberView(r, id, r.GetMembers(), "promoted in", s.Hex), err
 		}),
@@ -231,11 +229,11 @@ func newMemberPromote(s *settings) *cobra.Command {
 }
 
 // onMember returns the function of a command whose argument is the name or id of a member.
-func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uint64) (output.View, error)) runE {
-	return s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
+func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uint64) (cli.View, error)) runE {
+	return s.calling(func(ctx context.Context, c *client.Client, args []string) (cli.View, error) {
 		id, err := memberID(ctx, c, args[0])
 		if err != nil {
-			return output.View{}, err
+			return cli.View{}, err
 		}
 		return do(ctx, c, id)
 	})
@@ -243,8 +241,8 @@ func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uin
 
 // memberView returns the view of a change of member id. what completes the sentence "Member X … cluster
 // Y".
-func memberView(r output.Response, id uint64, members []*rpcpb.Member, what string, hex bool) output.View {
-	v := output.Done(r, "Member %16x %s cluster %16x", id, what, r.GetHeader().GetClusterId())
+func memberView(r cli.Response, id uint64, members []*rpcpb.Member, what string, hex bool) cli.View {
+	v := cli.DoneView(r, "Member %16x %s cluster %16x", id, what, r.GetHeader().GetClusterId())
 	if hex {
 		v.JSON = membersInHex(r.GetHeader(), nil, members)
 	}

@@ -9,8 +9,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // longID is the number of hexadecimal digits from which an argument is an id without a look at the
@@ -30,8 +29,8 @@ func isDecimalID(arg string, m *rpcpb.Member) bool {
 // refuseRounded returns an error if an argument that names no member is the rounded decimal id of one.
 func refuseRounded(arg string, members []*rpcpb.Member) error {
 	for _, m := range members {
-		if cliargs.IsRounded(arg, float64(m.ID)) {
-			return exit.Errorf(exit.Arguments, "bad member ID %s: a program such as jq may have rounded the id %x", arg, m.ID)
+		if cli.IsRounded(arg, float64(m.ID)) {
+			return cli.Errorf(cli.ExitArguments, "bad member ID %s: a program such as jq may have rounded the id %x", arg, m.ID)
 		}
 	}
 	return nil
@@ -69,15 +68,15 @@ func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error)
 	case len(named) == 1:
 		return named[0], nil
 	case len(named) > 1:
-		return 0, exit.Errorf(exit.Arguments, "the members %x and %x both have the name %q: use an id", named[0], named[1], arg)
+		return 0, cli.Errorf(cli.ExitArguments, "the members %x and %x both have the name %q: use an id", named[0], named[1], arg)
 	case i >= 0:
 		return members[i].ID, nil
 	case notID != nil && notDecimal == nil:
 		return 0, cmp.Or[error](refuseRounded(arg, members), errs.ErrMemberNotFound)
 	case notID != nil:
-		err := exit.Errorf(exit.Arguments, "bad member ID arg (%s), expecting ID in Hex or the name of a member, as `member list` prints them", arg)
+		err := cli.Errorf(cli.ExitArguments, "bad member ID arg (%s), expecting ID in Hex or the name of a member, as `member list` prints them", arg)
 		if slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.Name == "" && m.ID != 0 }) {
-			return 0, exit.Advise(err, "a member has no name before its first start: use its id or its peer URL")
+			return 0, cli.Advise(err, "a member has no name before its first start: use its id or its peer URL")
 		}
 		return 0, err
 	}

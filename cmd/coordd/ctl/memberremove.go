@@ -12,10 +12,9 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/forming/restored"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cluster/restored"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
 )
 
 // checkRemoval returns an error if the removal of a member is proven to overwrite data that may be the right ones.
@@ -36,7 +35,7 @@ func (s *settings) checkRemoval(ctx context.Context, cmd *cobra.Command, c *clie
 	defer cancel()
 	s.addHashes(ctx, answers)
 	warning, err := doctor.CheckRemoval(answers[0], id, right)
-	terminal.Warn(cmd, warning)
+	cli.Warn(cmd, warning)
 	return err
 }
 
@@ -49,7 +48,7 @@ func (s *settings) describeBriefly(ctx context.Context, c *client.Client) *coord
 }
 
 // removeMissing finishes a rebuild without the voters that have not joined.
-func removeMissing(ctx context.Context, c *client.Client, p *output.Printer) error {
+func removeMissing(ctx context.Context, c *client.Client, p *cli.Printer) error {
 	removed, err := c.MemberRemove(ctx, restored.EndID)
 	if errors.Is(err, errs.ErrMemberNotFound) {
 		return errors.New("the member runs release 0.9.0: upgrade it, or use that release's coordd for this command")
@@ -57,5 +56,5 @@ func removeMissing(ctx context.Context, c *client.Client, p *output.Printer) err
 	if err != nil {
 		return err
 	}
-	return p.Show(output.Done(removed, "Cluster %16x waits for no more voters", removed.Header.GetClusterId()))
+	return p.Show(cli.DoneView(removed, "Cluster %16x waits for no more voters", removed.Header.GetClusterId()))
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // foundBySeeds starts m1, m2 and m3 with --join and --expect 3. A member at the host "again" is named m3.
@@ -26,7 +26,7 @@ func (l *lab) foundBySeeds() {
 
 // The machine m3 is created again at a new address. No other member needs an edit.
 func TestNewMemberWaitsForItsName(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.foundBySeeds()
 		l.stop("m3")
@@ -46,7 +46,7 @@ func TestNewMemberWaitsForItsName(t *testing.T) {
 
 // With etcd's flags, it is rejoin that adds the new machine.
 func TestRejoinNamesTheHolderOfItsName(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.stop("m3")
@@ -66,7 +66,7 @@ func TestRejoinNamesTheHolderOfItsName(t *testing.T) {
 
 // One member is down, and another has lost its disk. Starting the first brings both back.
 func TestDoctorAdvisesStartBeforeRebuild(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.foundBySeeds()
 		l.stop("m2", "m3")

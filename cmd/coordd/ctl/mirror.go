@@ -14,10 +14,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/errtext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // mirrorReport is the interval at which make-mirror prints the number of its changes, as in
@@ -64,10 +62,10 @@ until the end of the run, whose name starts with "\x00mirror/". For a tenant, th
 A copy within its own source is refused. If both clusters have the same cluster id and revision, a temporary key shows
 whether they are one cluster.`,
 		Example: "  coordd make-mirror 10.1.0.1:2379 --prefix config/ --progress-key mirrors/config\n  coordd make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix copy/ --delete-extra",
-		Args:    cliargs.Arguments(1, 1, "the endpoints of the destination"),
+		Args:    cli.Arguments(1, 1, "the endpoints of the destination"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.noDestPrefix && f.destPrefix != "" {
-				return exit.Errorf(exit.Arguments, "--dest-prefix and --no-dest-prefix exclude each other")
+				return cli.Errorf(cli.ExitArguments, "--dest-prefix and --no-dest-prefix exclude each other")
 			}
 			if err := f.dest.readIdentity("--dest-"); err != nil {
 				return err
@@ -75,7 +73,7 @@ whether they are one cluster.`,
 			if err := f.dest.askPassword(cmd, "--dest-"); err != nil {
 				return err
 			}
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				return f.run(ctx, s, c, p, args[0])
 			})
 		},
@@ -104,12 +102,12 @@ func (f *mirrorFlags) register(c *cobra.Command) {
 }
 
 // run copies keys until ctx ends or an error occurs.
-func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client, p *output.Printer, dest string) error {
+func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client, p *cli.Printer, dest string) error {
 	f.dest.dialTimeout = s.dialTimeout
 	f.dest.keepAlive = s.keepAlive
 	f.dest.keepAliveWait = s.keepAliveWait
 	f.dest.extra = s.extra
-	f.dest.endpoints = cliargs.Addresses(strings.Split(dest, ","))
+	f.dest.endpoints = cli.Addresses(strings.Split(dest, ","))
 	to, err := f.dest.connect()
 	if err != nil {
 		return err
@@ -119,7 +117,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 		return fmt.Errorf("the source does not respond: %w", err)
 	}
 	if err := s.reach(ctx, to); err != nil {
-		if a, ok := errors.AsType[*exit.Advised](err); ok {
+		if a, ok := errors.AsType[*cli.Advised](err); ok {
 			a.Step = destinationFlags.Replace(a.Step)
 		}
 		return fmt.Errorf("the destination does not respond: %w", err)
@@ -148,7 +146,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 		select {
 		case err := <-ended:
 			if errors.Is(err, errs.ErrPermissionDenied) {
-				return exit.Advise(err, "the user of the source must be permitted to read --prefix, "+
+				return cli.Advise(err, "the user of the source must be permitted to read --prefix, "+
 					"and the user of the destination to read and write the copies and --progress-key")
 			}
 			return err
@@ -156,7 +154,7 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 			p.Note("%v", t)
 		case <-report.C:
 			done := m.Stats()
-			if err := p.Show(output.View{Simple: func(w *output.Lines) { w.Line("%d", done.Puts+done.Deletes) }, JSON: done}); err != nil {
+			if err := p.Show(cli.View{Simple: func(w *cli.Lines) { w.Line("%d", done.Puts+done.Deletes) }, JSON: done}); err != nil {
 				return err
 			}
 		}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // Keys get to another cluster, under another prefix; deletions made between two runs get there by
@@ -74,7 +74,7 @@ func TestMakeMirrorCommand(t *testing.T) {
 			}
 		}
 		stop()
-		if code := <-ended; code != exit.Interrupted {
+		if code := <-ended; code != cli.ExitInterrupted {
 			t.Errorf("exit %d", code)
 		}
 	}
@@ -89,7 +89,7 @@ func TestMakeMirrorCommand(t *testing.T) {
 	}
 	until("dst/c note", "--dest-prefix", "dst/", "--delete-extra")
 	until("c dst/c note", "--no-dest-prefix")
-	if _, _, code := from.run(ctx, "", "make-mirror", "x", "--no-dest-prefix", "--dest-prefix", "y"); code != exit.Arguments {
+	if _, _, code := from.run(ctx, "", "make-mirror", "x", "--no-dest-prefix", "--dest-prefix", "y"); code != cli.ExitArguments {
 		t.Errorf("exit %d", code)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -61,7 +61,7 @@ func (tl *tool) behindProxy(prefix string, silent bool, more ...client.Option) f
 
 // Commands that compare a client's keys with a snapshot, another client or a role use the same names, or refuse.
 func TestNamesBehindProxy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const hidden = "does not report its namespace"
 	for name, c := range map[string]struct {
 		prefix string
@@ -226,7 +226,7 @@ func TestDumpAndLoadWithoutAuthStatus(t *testing.T) {
 
 // Each command that an error advises to a tenant works for that tenant, at a member and in a namespace.
 func TestAdviceWorksForTenant(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	quoted := regexp.MustCompile("`([^`]+)`")
 	arguments := map[string]string{"lease grant": " 600"}
 	for _, prefix := range []string{"", "/tenants/"} {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -25,8 +25,8 @@ func TestOverrule(t *testing.T) {
 			t.Errorf("exit code %d, want %d and %q: %s%s, %v", code, want, text, out, errOut, err)
 		}
 	}
-	expect(tl.dir, exit.Failed, "cannot find a member")
-	expect(dir, exit.Failed, "nothing to overrule")
+	expect(tl.dir, cli.ExitFailed, "cannot find a member")
+	expect(dir, cli.ExitFailed, "nothing to overrule")
 	store := func(record string) {
 		line := fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE([]byte(record)), record)
 		must.OK(t, os.WriteFile(filepath.Join(dir, "member", "standing"), line, 0o600))

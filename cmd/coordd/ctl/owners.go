@@ -9,12 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/account"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/operator/tenant"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // leaseLimit is the value of --leases. It is 0 if the flag is not set.
@@ -34,7 +33,7 @@ func (l *leaseLimit) Set(text string) error {
 
 func (l *leaseLimit) register(c *cobra.Command) {
 	c.Flags().Var(l, "leases", fmt.Sprintf("largest number of leases, without those of keys with a TTL (default: "+
-		"the user's current limit, or %d)", tenant.DefaultMaxLeases))
+		"the user's current limit, or %d)", account.DefaultMaxLeases))
 }
 
 // ownerText returns the end of a lease's line. It is empty without an owner.
@@ -46,7 +45,7 @@ func ownerText(separator, owner string) string {
 }
 
 // writeOwner writes the field for the owner of a lease, if it has one.
-func writeOwner(w *output.Lines, name string) {
+func writeOwner(w *cli.Lines, name string) {
 	if name != "" {
 		w.Field("Owner", w.Quoted([]byte(name)))
 	}
@@ -57,15 +56,15 @@ func newLeaseOwners(s *settings) *cobra.Command {
 		Use:     "owners",
 		Short:   "Print how many leases each user has",
 		Example: "  coordd lease owners --user root",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
+		Args:    cli.Arguments(0, 0, "no arguments"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (cli.View, error) {
 			owners, err := c.LeaseOwners(ctx)
 			return ownersView(owners), err
 		}),
 	}
 }
 
-func ownersView(owners []*client.LeaseOwner) output.View {
+func ownersView(owners []*client.LeaseOwner) cli.View {
 	type owner struct {
 		User      string `json:"user"`
 		Leases    int64  `json:"leases"`
@@ -81,7 +80,7 @@ func ownersView(owners []*client.LeaseOwner) output.View {
 		rows = append(rows, []string{cmp.Or(o.User, "(none)"), leases, fmt.Sprint(o.ImplicitLeases), isolated})
 		list = append(list, owner{o.User, o.Leases, o.ImplicitLeases, o.MaxLeases})
 	}
-	return output.ColumnsView(rows, map[string][]owner{"owners": list})
+	return cli.ColumnsView(rows, map[string][]owner{"owners": list})
 }
 
 func newLeaseIsolate(s *settings) *cobra.Command {
@@ -92,13 +91,13 @@ func newLeaseIsolate(s *settings) *cobra.Command {
 		Long: "Hides the leases of a user from all others but root, and theirs from the user. This includes existing leases.\n" +
 			"It also limits the number of the user's leases. Repeat the command to change the limit.",
 		Example: "  coordd lease isolate shop --leases 5000 --user root",
-		Args:    cliargs.Arguments(1, 1, "the name of a user"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
+		Args:    cli.Arguments(1, 1, "the name of a user"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, args []string) error {
 			owners, err := c.LeaseOwners(ctx)
 			if err != nil {
 				return err
 			}
-			limit := tenant.LeaseLimit(int64(leases), owners, args[0])
+			limit := account.LeaseLimit(int64(leases), owners, args[0])
 			r, err := c.Users().IsolateLeases(ctx, args[0], limit)
 			if err != nil {
 				return asRoot(err, "isolation")
@@ -107,8 +106,8 @@ func newLeaseIsolate(s *settings) *cobra.Command {
 				fmt.Fprintln(p.ErrOut, "Warning: with the role root, this user still sees all leases. But the limit now applies to all its programs, "+
 					"and other users can no longer use its leases. To undo that:", keytext.Command("coordd", "lease", "share", "--", args[0]))
 			}
-			printNotes(p, tenant.IsolationNotes(ctx, c, tenant.FindOwner(owners, args[0]).GetLeases(), limit))
-			return p.Show(output.Done(r, "The leases of user %s are isolated, and limited to %d", args[0], limit))
+			printNotes(p, account.IsolationNotes(ctx, c, account.FindOwner(owners, args[0]).GetLeases(), limit))
+			return p.Show(cli.DoneView(r, "The leases of user %s are isolated, and limited to %d", args[0], limit))
 		}),
 	}
 	leases.register(c)
@@ -120,10 +119,10 @@ func newLeaseShare(s *settings) *cobra.Command {
 		Use:     "share <user>",
 		Short:   "End the isolation of a user's leases, and their limit",
 		Example: "  coordd lease share shop --user root",
-		Args:    cliargs.Arguments(1, 1, "the name of a user"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
+		Args:    cli.Arguments(1, 1, "the name of a user"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (cli.View, error) {
 			r, err := c.Users().ShareLeases(ctx, args[0])
-			return output.Done(r, "The leases of user %s are shared, without a limit", args[0]), asRoot(err, "isolation")
+			return cli.DoneView(r, "The leases of user %s are shared, without a limit", args[0]), asRoot(err, "isolation")
 		}),
 	}
 }

@@ -6,24 +6,22 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/account"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/operator/password"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // setPassword changes a password, and returns an error if that has no effect. Under the name etcdctl, it only warns.
 func (s *settings) setPassword(ctx context.Context, cmd *cobra.Command, c *client.Client, user, text string) (*rpcpb.AuthUserChangePasswordResponse, error) {
-	r, err := password.Change(ctx, c, s.user, user, text)
-	if !errors.Is(err, password.ErrUseless) {
+	r, err := account.ChangePassword(ctx, c, s.user, user, text)
+	if !errors.Is(err, account.ErrUselessPassword) {
 		return r, err
 	}
-	useless := exit.Advise(err, "create a second user with `user add NAME`, and give it the roles from `user get` with `user grant-role`")
-	if !cliargs.IsEtcdctl(cmd) {
+	useless := cli.Advise(err, "create a second user with `user add NAME`, and give it the roles from `user get` with `user grant-role`")
+	if !cli.IsEtcdctl(cmd) {
 		return nil, useless
 	}
-	terminal.Warn(cmd, useless.Error()+": "+useless.Step+".")
+	cli.Warn(cmd, useless.Error()+": "+useless.Step+".")
 	return c.Users().SetPassword(ctx, user, text)
 }

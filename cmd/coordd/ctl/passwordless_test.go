@@ -6,12 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestUsersWithoutPassword(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		l.want("user add root --no-password", 0)
@@ -44,8 +44,8 @@ func TestUsersWithoutPassword(t *testing.T) {
 			l.t.Errorf("a warning, although an administrator has a password: %v", err)
 		}
 		l.want("credentials --list --user bob:pw -w json", 0, `{"credentials":[]}`)
-		l.want("credentials --list shop", exit.Arguments, "takes no name")
-		l.want("credentials list", exit.Arguments, "write --list")
+		l.want("credentials --list shop", cli.ExitArguments, "takes no name")
+		l.want("credentials list", cli.ExitArguments, "write --list")
 		l.want("credentials list --revoke --user bob:pw", 1, "user name not found")
 	})
 }

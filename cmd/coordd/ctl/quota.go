@@ -11,18 +11,16 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/account"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/operator/tenant"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 func newQuota(s *settings) *cobra.Command {
-	return cliargs.Group("quota", "Limit the keys and the bytes below prefixes", newQuotaSet(s), newQuotaList(s), newQuotaDelete(s))
+	return cli.GroupCommand("quota", "Limit the keys and the bytes below prefixes", newQuotaSet(s), newQuotaList(s), newQuotaDelete(s))
 }
 
 // quotaLimit is the value of a flag with a limit, as in [client.QuotaLimits].
@@ -59,17 +57,17 @@ func newQuotaSet(s *settings) *cobra.Command {
 			"If prefixes with quotas are nested, a put must fit into each of them. The error names the full prefix and its usage,\n" +
 			"even to a user who may read only a part of it. A cluster can have 10,000 quotas, with prefixes of up to 1,024 bytes.",
 		Example: "  coordd quota set /tenants/a/ --keys 100000 --bytes 1GiB\n  coordd quota set /tenants/a/ --keys none",
-		Args:    cliargs.Arguments(1, 1, "a prefix"),
+		Args:    cli.Arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case s.key != "" && s.cert == "":
-				return exit.Errorf(exit.Arguments, "--key is the key file for TLS; did you mean --keys?")
+				return cli.Errorf(cli.ExitArguments, "--key is the key file for TLS; did you mean --keys?")
 			case limits == client.QuotaLimits{}:
-				return exit.Errorf(exit.Arguments, "a quota needs --keys, --bytes or both, such as --keys 100000 --bytes 1GiB")
+				return cli.Errorf(cli.ExitArguments, "a quota needs --keys, --bytes or both, such as --keys 100000 --bytes 1GiB")
 			case args[0] == "":
-				return exit.Errorf(exit.Arguments, "the prefix is empty: check the quotes and variables on the command line")
+				return cli.Errorf(cli.ExitArguments, "the prefix is empty: check the quotes and variables on the command line")
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				q, err := c.SetQuota(ctx, args[0], limits)
 				if err != nil {
 					return asRoot(err, "quotas")
@@ -97,10 +95,10 @@ func quotaNotes(q *client.Quota, all []*client.Quota) (notes []string) {
 	if q.Keys == 0 {
 		notes = append(notes, "no key has this prefix yet. If some should, check its spelling. "+undo)
 	}
-	return append(notes, tenant.LimitNotes(q)...)
+	return append(notes, account.LimitNotes(q)...)
 }
 
-func printNotes(p *output.Printer, notes []string) {
+func printNotes(p *cli.Printer, notes []string) {
 	for _, note := range notes {
 		p.Note("Note: %s", note)
 	}
@@ -109,7 +107,7 @@ func printNotes(p *output.Printer, notes []string) {
 // asRoot replaces the advice for a missing permission, which no role but root has.
 func asRoot(err error, what string) error {
 	if errors.Is(err, errs.ErrPermissionDenied) {
-		return exit.Advise(errors.New(err.Error()), "changes of "+what+" need the role root")
+		return cli.Advise(errors.New(err.Error()), "changes of "+what+" need the role root")
 	}
 	return err
 }
@@ -121,8 +119,8 @@ func newQuotaList(s *settings) *cobra.Command {
 		Short:   "Print the quotas and how much of them is used",
 		Long:    "Print the quotas and how much of them is used. With a prefix, print those that apply to keys below it.",
 		Example: "  coordd quota list\n  coordd quota list /tenants/a/",
-		Args:    cliargs.Arguments(0, 1, "at most one prefix"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
+		Args:    cli.Arguments(0, 1, "at most one prefix"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, args []string) error {
 			quotas, err := c.Quotas(ctx)
 			if err != nil {
 				return err
@@ -140,18 +138,18 @@ func newQuotaDelete(s *settings) *cobra.Command {
 		Use:     "delete <prefix>",
 		Short:   "Remove the quota of a prefix; its keys remain",
 		Example: "  coordd quota delete /tenants/a/",
-		Args:    cliargs.Arguments(1, 1, "a prefix"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
+		Args:    cli.Arguments(1, 1, "a prefix"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, args []string) error {
 			prefix := keytext.Key([]byte(args[0]))
 			deleted, err := c.DeleteQuota(ctx, args[0])
 			if err != nil {
 				return asRoot(err, "quotas")
 			}
 			if !deleted {
-				return exit.Advise(fmt.Errorf("the prefix %s has no quota", prefix), "`quota list` prints the prefixes that have one")
+				return cli.Advise(fmt.Errorf("the prefix %s has no quota", prefix), "`quota list` prints the prefixes that have one")
 			}
-			return p.Show(output.View{
-				Simple: func(w *output.Lines) { w.Line("Removed the quota of %s", prefix) },
+			return p.Show(cli.View{
+				Simple: func(w *cli.Lines) { w.Line("Removed the quota of %s", prefix) },
 				JSON:   map[string]bool{"deleted": true},
 			})
 		}),
@@ -189,11 +187,11 @@ func quotaRow(q *client.Quota) []string {
 	return []string{keytext.Key(q.Prefix), of(q.Keys, q.MaxKeys, number), of(q.Bytes, q.MaxBytes, size), used}
 }
 
-func quotaView(quotas []*client.Quota) output.View {
+func quotaView(quotas []*client.Quota) cli.View {
 	rows, list := [][]string{{"PREFIX", "KEYS", "BYTES", "USED"}}, []quotaJSON{}
 	for _, q := range quotas {
 		rows = append(rows, quotaRow(q))
 		list = append(list, newQuotaJSON(q))
 	}
-	return output.ColumnsView(rows, map[string][]quotaJSON{"quotas": list})
+	return cli.ColumnsView(rows, map[string][]quotaJSON{"quotas": list})
 }

@@ -8,15 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/browse"
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/operator/history"
-	"github.com/coordd/coordd/internal/operator/keytree"
-	"github.com/coordd/coordd/internal/services/keyspace"
+	"github.com/coordd/coordd/client/keyspace"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // readablePart returns nil if the user may read all the keys. Otherwise it returns the part of them that the user's
@@ -24,7 +22,7 @@ import (
 //
 // If a proxy hides a namespace, the part is a guess. A wrong guess can only leave keys out, or make the cluster refuse
 // a read. It never changes which key a command writes or deletes, so it causes only a warning.
-func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys history.Keys) (keytree.Scope, error) {
+func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys browse.HistoryKeys) (browse.Scope, error) {
 	_, _, refusal := keys.Count(ctx, 0)
 	if !errors.Is(refusal, errs.ErrPermissionDenied) || cn.userName() == "" {
 		return nil, refusal
@@ -33,9 +31,9 @@ func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys
 	calls := cn.newCalls(ctx, cmd)
 	defer calls.end()
 	// A terminal would mix the progress into a dump.
-	calls.quiet = cmd.Name() == "dump" && terminal.Of(cmd.OutOrStdout()) != nil
+	calls.quiet = cmd.Name() == "dump" && cli.TerminalOf(cmd.OutOrStdout()) != nil
 	if !view.Known {
-		terminal.Warn(cmd, "a proxy does not report its namespace. If it has one, keys that the user may read can be left out or refused: "+
+		cli.Warn(cmd, "a proxy does not report its namespace. If it has one, keys that the user may read can be left out or refused: "+
 			"name a prefix that the user may read entirely, or connect to a member.")
 	}
 	u := keys.Client.Users()
@@ -51,7 +49,7 @@ func (cn *connection) readablePart(ctx context.Context, cmd *cobra.Command, keys
 	if err != nil {
 		return nil, err
 	}
-	sc, _ := keytree.Permitted(all)
+	sc, _ := browse.Permitted(all)
 	if sc = sc.InNamespace(view.Namespace).Within(keys.Span()); len(sc) == 0 {
 		return nil, refusal
 	}
@@ -67,7 +65,7 @@ func (cn *connection) viewOf(
 	defer cancel()
 	view, err := ask(ctx, c)
 	if err != nil && cmd.Context().Err() == nil {
-		terminal.Warn(cmd, fmt.Sprintf("cannot find out whether the endpoint has a namespace: %q.", exit.Reason(err)))
+		cli.Warn(cmd, fmt.Sprintf("cannot find out whether the endpoint has a namespace: %q.", cli.ErrorReason(err)))
 	}
 	return view
 }

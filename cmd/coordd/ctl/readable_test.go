@@ -14,10 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/ls"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -87,7 +86,7 @@ func wantKeys(t *testing.T, root *client.Client, want map[string]string) {
 
 // Each user lists, dumps and loads exactly the keys that the roles permit.
 func TestExactRights(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl, root := newShapesTool(t)
 	users := map[string][][2]string{
 		"one":      {{"web/a", ""}},
@@ -125,13 +124,13 @@ func checkExactRights(tl *tool, root *client.Client, user, prefix string, own []
 	var listed []string
 	var counted int64
 	for line := range strings.Lines(tl.match(0, "", "ls", prefix, "--tree", "-w", "json", user)) {
-		var e ls.Entry
+		var e lsEntry
 		if must.OK(t, json.Unmarshal([]byte(line), &e)); !e.Folder {
 			listed = append(listed, string(e.Key))
 		}
 	}
 	for line := range strings.Lines(tl.match(0, "", "ls", prefix, "--count", "--size", "-w", "json", user)) {
-		var e ls.Entry
+		var e lsEntry
 		must.OK(t, json.Unmarshal([]byte(line), &e))
 		counted += *e.Keys
 	}
@@ -157,12 +156,12 @@ func TestLoadAtTheEdgeOfRights(t *testing.T) {
 	const user, admin = " --user u:p", " --user root:p"
 	tl.expect("dump web/"+user, 0,
 		`only range "web/a" "web/a\x00"`+"\n"+`only range "web/a/" "web/a0"`, `user "u" may not`)
-	tl.expect("dump /apisix/"+user, exit.Failed, "has no role")
+	tl.expect("dump /apisix/"+user, cli.ExitFailed, "has no role")
 	own, all := tl.redirect("dump web/"+user), tl.redirect("dump web/"+admin)
 
 	tl.expect("put web/a 2"+user, 0)
 	tl.expect("put web/a/extra 1"+user, 0)
-	tl.expect("load --yes "+all+user, exit.Failed, `nothing was written: line 2: cannot load the key "web/"`, "no role")
+	tl.expect("load --yes "+all+user, cli.ExitFailed, `nothing was written: line 2: cannot load the key "web/"`, "no role")
 	tl.expect("load --yes --delete-extra "+own+user, 0, "1 to update, 1 to delete", `user "u" may not read`)
 	wantKeys(t, root, shapes)
 
@@ -175,7 +174,7 @@ func TestLoadAtTheEdgeOfRights(t *testing.T) {
 	base := must.Get(root.Delete(t.Context(), "web/a/b"))(t).Header.Revision
 	tl.expect("put web/a/b 3"+user, 0)
 	tl.expect("del web/a/b"+user, 0)
-	tl.expect(fmt.Sprint("load --yes --unchanged-since ", base, " ", own, user), exit.Failed,
+	tl.expect(fmt.Sprint("load --yes --unchanged-since ", base, " ", own, user), cli.ExitFailed,
 		fmt.Sprintf("leave   web/a/b  (changed after revision %d)", base),
 		fmt.Sprintf("Left out: 1 key (changed after revision %d).", base),
 		"to keep those changes, dump again", "to overwrite those changes, look at a preview without --unchanged-since: coordd load")

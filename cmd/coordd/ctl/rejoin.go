@@ -11,13 +11,11 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/forming/rebuild"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/recovery/rebuild"
 )
 
 // rejoinedCluster implements offline.Cluster with the flags of the connection.
@@ -37,7 +35,7 @@ func (r rejoinedCluster) PeerURLs(cmd *cobra.Command, member *embed.Config) (url
 	if err := r.s.adopt(member); err != nil {
 		return nil, err
 	}
-	err = r.s.run(cmd, func(ctx context.Context, c *client.Client, _ *output.Printer) error {
+	err = r.s.run(cmd, func(ctx context.Context, c *client.Client, _ *cli.Printer) error {
 		list, err := c.MemberList(ctx)
 		for _, m := range list.GetMembers() {
 			urls = append(urls, m.PeerURLs...)
@@ -45,7 +43,7 @@ func (r rejoinedCluster) PeerURLs(cmd *cobra.Command, member *embed.Config) (url
 		return err
 	})
 	if refusesLogin(err) {
-		err = exit.AdviseFurther(fmt.Errorf("%w: %w", offline.ErrLoginRefused, err), loginStep+
+		err = cli.AdviseFurther(fmt.Errorf("%w: %w", offline.ErrLoginRefused, err), loginStep+
 			". Or add the peer address of that server to the member's --join")
 	}
 	return urls, err
@@ -70,25 +68,25 @@ func (r rejoinedCluster) Enroll(cmd *cobra.Command, member *embed.Config, e rebu
 		r.s.endpoints = e.Endpoints
 	}
 	if len(r.s.endpoints) == 0 {
-		return exit.Errorf(exit.Arguments, "it advertises no client URL: set --endpoints, or give the member's --join after --")
+		return cli.Errorf(cli.ExitArguments, "it advertises no client URL: set --endpoints, or give the member's --join after --")
 	}
 	if err := r.s.adopt(member); err != nil {
 		return err
 	}
-	defer waiting.Begin(cmd.Context(), "waiting for the cluster to accept another member")()
+	defer cli.BeginWait(cmd.Context(), "waiting for the cluster to accept another member")()
 	// The cluster refuses changes for some seconds after another member has joined.
 	const attempts = 30
 	for attempt := 1; ; attempt++ {
 		var early bool
-		err := r.s.run(cmd, func(ctx context.Context, c *client.Client, _ *output.Printer) error {
+		err := r.s.run(cmd, func(ctx context.Context, c *client.Client, _ *cli.Printer) error {
 			err := enroll(ctx, c, &e)
 			early = errors.Is(err, errs.ErrUnhealthy) || errors.Is(err, errs.ErrMemberNotEnoughStarted)
 			return err
 		})
 		if refusesLogin(err) {
-			return exit.AdviseFurther(err, loginStep)
+			return cli.AdviseFurther(err, loginStep)
 		}
-		if !early || attempt == attempts || backoff.Sleep(cmd.Context(), time.Second) != nil {
+		if !early || attempt == attempts || clock.Sleep(cmd.Context(), time.Second) != nil {
 			return err
 		}
 	}

@@ -7,9 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/disk/oldfiles"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -49,12 +48,12 @@ func TestRemoveDamaged(t *testing.T) {
 			must.Get(os.Stat(path))(t)
 		}
 	}
-	expect(exit.Arguments, "--data-dir")
-	expect(exit.Failed, "cannot find a member", "--data-dir", tl.dir)
-	expect(exit.Failed, "has not caught up", "--data-dir", d.Root, "--wal-dir", moved)
-	must.OK(t, oldfiles.Of(vfs.OS(), d).Mark())
-	expect(exit.Failed, "use the --wal-dir", "--data-dir", d.Root)
-	expect(exit.Failed, "does not belong", "--data-dir", d.Root, "--wal-dir", foreign)
+	expect(cli.ExitArguments, "--data-dir")
+	expect(cli.ExitFailed, "cannot find a member", "--data-dir", tl.dir)
+	expect(cli.ExitFailed, "has not caught up", "--data-dir", d.Root, "--wal-dir", moved)
+	must.OK(t, datadir.OldFilesOf(vfs.OS(), d).Mark())
+	expect(cli.ExitFailed, "use the --wal-dir", "--data-dir", d.Root)
+	expect(cli.ExitFailed, "does not belong", "--data-dir", d.Root, "--wal-dir", foreign)
 	expect(0, "(3.0 KiB)", "--data-dir", d.Root, "--wal-dir", moved)
 	expect(0, "has no damaged files", "--data-dir", d.Root, "--wal-dir", moved)
 	if left := must.Get(filepath.Glob(filepath.Join(d.Member(), "*.damaged")))(t); len(left) > 0 {

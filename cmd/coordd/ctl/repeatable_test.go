@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestAddRoot(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAddRoot(t *testing.T) {
 }
 
 func TestRemoveIfExists(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3", "m4")
 		for _, member := range []string{"m4", fmt.Sprintf("%x", l.nodes["m3"].ID())} {

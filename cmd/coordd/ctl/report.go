@@ -4,10 +4,9 @@ import (
 	"errors"
 	"io"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // Report writes an error of a command as "Error: ...", followed by lines with advice, if there is
@@ -16,8 +15,8 @@ func Report(w io.Writer, err error) int {
 	if err == nil {
 		return 0
 	}
-	code := exit.Failed
-	if e, ok := errors.AsType[*exit.Error](err); ok {
+	code := cli.ExitFailed
+	if e, ok := errors.AsType[*cli.Error](err); ok {
 		code = e.Code
 		if e.Err == nil {
 			return code
@@ -28,9 +27,9 @@ func Report(w io.Writer, err error) int {
 		err = keytext.Errorf("%s", keytext.Layout(err.Error())) // cobra quotes the name, and suggests others below it.
 	}
 	if isTerse {
-		exit.WriteTersely(w, err)
+		cli.WriteErrorTersely(w, err)
 	} else {
-		exit.Write(w, "Error: ", err, "")
+		cli.WriteError(w, "Error: ", err, "")
 	}
 	return code
 }
@@ -43,7 +42,7 @@ func (t terse) Unwrap() error { return t.error }
 
 // ForScripts returns an error that Report writes as etcdctl does, without advice, unless w is a terminal.
 func ForScripts(w io.Writer, err error) error {
-	if err == nil || terminal.Of(w) != nil {
+	if err == nil || cli.TerminalOf(w) != nil {
 		return err
 	}
 	return terse{err}

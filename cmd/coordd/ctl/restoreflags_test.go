@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
@@ -32,7 +32,7 @@ func TestRevisionDigitsKeepTheLevel(t *testing.T) {
 		"--revision-digits=":                    "choose 14 or 16",
 		"--revision-digits 14 --keep-revisions": "no effect with --keep-revisions",
 	} {
-		tl.expect("snapshot restore "+path+" --data-dir "+path+".data "+flags, exit.Arguments, want)
+		tl.expect("snapshot restore "+path+" --data-dir "+path+".data "+flags, cli.ExitArguments, want)
 	}
 }
 
@@ -43,11 +43,11 @@ func TestRestoreRefusesStrayCharactersInNewPaths(t *testing.T) {
 	tl.expect("snapshot save s.db", 0)
 	for _, command := range []string{"snapshot restore s.db", "import --from e", "rebuild --use s.db", "rejoin"} {
 		for _, flag := range []string{"--data-dir", "--wal-dir"} {
-			tl.expect(command+" "+flag+" d\u200b", exit.Arguments, "correct the value, or create")
+			tl.expect(command+" "+flag+" d\u200b", cli.ExitArguments, "correct the value, or create")
 		}
 	}
 	for _, command := range []string{"snapshot restore s.db", "import --from e"} {
-		tl.expect(command+" --name m\u200b", exit.Arguments, "correct the value, or create")
+		tl.expect(command+" --name m\u200b", cli.ExitArguments, "correct the value, or create")
 	}
 	must.OK(t, os.Mkdir("d\u200b", 0o700))
 	tl.expect("snapshot restore s.db --data-dir d\u200b", 0)

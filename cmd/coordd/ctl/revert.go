@@ -13,17 +13,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/admin/revert"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/archive/replay"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/ops"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/backup/replay"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/revert"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // reverting is one run of the command revert or load.
@@ -33,7 +29,7 @@ type reverting struct {
 
 	argument    string // the key or the file
 	request     revert.Request
-	at          cliargs.TimeFlag
+	at          cli.TimeFlag
 	snapshot    string
 	walDir      string
 	backup      string // URL of an archive
@@ -87,9 +83,9 @@ A key that is left has one of these actions:
 			"  coordd revert config/ --prefix --from-backup s3://backups/prod --at \"2h ago\"",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if r.all {
-				return cliargs.Arguments(0, 0, "no key with --all")(cmd, args)
+				return cli.Arguments(0, 0, "no key with --all")(cmd, args)
 			}
-			return cliargs.Arguments(1, 1, "a key")(cmd, args)
+			return cli.Arguments(1, 1, "a key")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.all {
@@ -115,7 +111,7 @@ A key that is left has one of these actions:
 	f.BoolVar(&r.all, "all", false, "revert all keys")
 	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
 	r.at.Register(f, "at", "time of the old state, before the mistake")
-	cliargs.RefuseSplitTimes(r.cmd, &r.at)
+	cli.RefuseSplitTimes(r.cmd, &r.at)
 	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file, or directory of a stopped member, with the old state, "+
 		"at its last revision unless --rev or --at is set")
 	f.StringVar(&r.walDir, "wal-dir", "", "the --wal-dir of the stopped member in --from-snapshot, if it has one")
@@ -145,23 +141,23 @@ func (r *reverting) check() error {
 	given := r.cmd.Flags().Changed
 	switch {
 	case given("from-snapshot") && r.snapshot == "":
-		return exit.Errorf(exit.Arguments, "--from-snapshot is empty: name the file of a snapshot")
+		return cli.Errorf(cli.ExitArguments, "--from-snapshot is empty: name the file of a snapshot")
 	case given("from-backup") && (r.backup == "" || r.snapshot != ""):
-		return exit.Errorf(exit.Arguments, "--from-backup needs the URL of an archive, and excludes --from-snapshot")
+		return cli.Errorf(cli.ExitArguments, "--from-backup needs the URL of an archive, and excludes --from-snapshot")
 	case r.backup == "" && (given("position") || given("identity-file")):
-		return exit.Errorf(exit.Arguments, "--position and --identity-file need --from-backup")
+		return cli.Errorf(cli.ExitArguments, "--position and --identity-file need --from-backup")
 	case r.walDir != "" && !offline.IsMemberDirectory(r.snapshot):
-		return exit.Errorf(exit.Arguments, "--wal-dir needs the data directory of a stopped member in --from-snapshot")
+		return cli.Errorf(cli.ExitArguments, "--wal-dir needs the data directory of a stopped member in --from-snapshot")
 	case r.at.Given && given("rev"):
-		return exit.Errorf(exit.Arguments, "--at and --rev exclude each other")
+		return cli.Errorf(cli.ExitArguments, "--at and --rev exclude each other")
 	case r.backup != "" && !given("rev") && !r.at.Given && !given("position"):
-		return exit.Errorf(exit.Arguments, "the old state is missing: set --at to a time before the mistake, or set --rev or --position")
+		return cli.Errorf(cli.ExitArguments, "the old state is missing: set --at to a time before the mistake, or set --rev or --position")
 	case r.snapshot == "" && !given("rev") && !r.at.Given && !given("position"):
-		return exit.Errorf(exit.Arguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --at or --from-snapshot")
+		return cli.Errorf(cli.ExitArguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --at or --from-snapshot")
 	case given("rev") && r.request.Revision <= 0, given("unchanged-since") && r.request.Base <= 0:
-		return exit.Errorf(exit.Arguments, "--rev and --unchanged-since must be greater than 0")
+		return cli.Errorf(cli.ExitArguments, "--rev and --unchanged-since must be greater than 0")
 	case r.request.Keys.Prefix && r.argument == "" && !r.all && !r.request.OnlyMissing:
-		return ops.EmptyPrefix("revert", "--all")
+		return emptyPrefix("revert", "--all")
 	}
 	return r.checkPreview()
 }
@@ -170,15 +166,15 @@ func (r *reverting) check() error {
 func (r *reverting) checkPreview() error {
 	switch {
 	case r.cmd.Flags().Changed("unchanged-since") && r.request.Base <= 0:
-		return exit.Errorf(exit.Arguments, "--unchanged-since must be greater than 0")
+		return cli.Errorf(cli.ExitArguments, "--unchanged-since must be greater than 0")
 	case r.report.limit < 0:
-		return exit.Errorf(exit.Arguments, "--limit must not be negative")
+		return cli.Errorf(cli.ExitArguments, "--limit must not be negative")
 	case r.yes || r.dryRun:
 		return nil
 	case r.s.Format == "json":
-		return exit.Errorf(exit.Arguments, "%s does not ask with -w json: add --dry-run to see the changes, or --yes to make them", r.cmd.Name())
-	case terminal.Stdin(r.cmd) == nil:
-		return exit.Errorf(exit.Arguments, "%s cannot ask, because the standard input is not a terminal: "+
+		return cli.Errorf(cli.ExitArguments, "%s does not ask with -w json: add --dry-run to see the changes, or --yes to make them", r.cmd.Name())
+	case cli.Stdin(r.cmd) == nil:
+		return cli.Errorf(cli.ExitArguments, "%s cannot ask, because the standard input is not a terminal: "+
 			"add --dry-run to see the changes, or --yes to make them", r.cmd.Name())
 	}
 	return nil
@@ -186,11 +182,11 @@ func (r *reverting) checkPreview() error {
 
 // fromSnapshot runs the command with the old state from a snapshot.
 func (r *reverting) fromSnapshot(path string) error {
-	progress := terminal.NewProgress(r.cmd)
+	progress := cli.NewProgress(r.cmd)
 	file, err := revert.OpenSnapshot(r.cmd.Context(), path, progress.Update)
 	progress.End()
 	if err != nil {
-		return exit.OrInterrupted(r.cmd.Context(), exit.OfFile(err))
+		return cli.OrInterrupted(r.cmd.Context(), cli.FileError(err))
 	}
 	return r.from(file)
 }
@@ -227,10 +223,10 @@ func (r *reverting) fromBackup() error {
 // errBeforeFirstChange returns the error for a time of --at at which the cluster had no keys yet.
 func (r *reverting) errBeforeFirstChange() error {
 	if r.request.OnlyMissing {
-		return exit.Advise(errors.New("that time is before the first change, so there are no keys to bring back"),
+		return cli.Advise(errors.New("that time is before the first change, so there are no keys to bring back"),
 			"nothing was written; check the zone and the date")
 	}
-	return exit.Advise(errors.New("that time is before the first change, so the revert would delete all these keys"),
+	return cli.Advise(errors.New("that time is before the first change, so the revert would delete all these keys"),
 		"nothing was written; check the zone and the date, or use --rev 1")
 }
 
@@ -243,7 +239,7 @@ func (r *reverting) from(file *revert.Snapshot) error {
 }
 
 // run shows the preview, asks, and writes.
-func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer) error {
+func (r *reverting) run(ctx context.Context, c *client.Client, p *cli.Printer) error {
 	r.request.Keys.Client = c
 	r.request.Keys.Timeout = r.s.commandTimeout
 	r.report.p = p
@@ -260,7 +256,7 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer
 	if err := r.findRevision(ctx, c, p); err != nil {
 		return err
 	}
-	progress := terminal.NewKeyBar(r.cmd, "compared")
+	progress := cli.NewKeyBar(r.cmd, "compared")
 	plan, err := revert.Prepare(ctx, r.request, r.report.observer(progress))
 	progress.End()
 	if err != nil {
@@ -289,7 +285,7 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer
 			return err
 		}
 		r.cmd.PrintErrln("If the " + r.cmd.Name() + " is interrupted, continue it with:\n  " + r.line(plan.Base))
-		progress = terminal.NewKeyBar(r.cmd, "written")
+		progress = cli.NewKeyBar(r.cmd, "written")
 		err = plan.Apply(ctx, r.report.observer(progress))
 		progress.End()
 	}
@@ -301,7 +297,7 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *output.Printer
 }
 
 // findRevision replaces --at by --rev, so that the printed commands mean the same state whatever clocks do.
-func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *output.Printer) error {
+func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *cli.Printer) error {
 	if !r.at.Given {
 		return nil
 	}
@@ -313,7 +309,7 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *outpu
 	}
 	err := r.at.Resolve(ctx, at, p, &r.request.Revision)
 	if errors.Is(err, errs.ErrTimeTooEarly) {
-		return exit.Advise(err, "nothing was written; take the old state from a backup that has that time: "+
+		return cli.Advise(err, "nothing was written; take the old state from a backup that has that time: "+
 			r.backupLines("at="+r.at.String()))
 	}
 	if err != nil {
@@ -324,7 +320,7 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *outpu
 	}
 	if file := r.request.Snapshot; file != nil {
 		if last, at := file.LastChange(); last == r.request.Revision && !at.IsZero() {
-			r.cmd.PrintErrln("Warning: the snapshot ends with a change of " + output.TimeText(client.ChangeTime{Time: at}) + ". It lacks what was written after it was saved, also before --at.")
+			r.cmd.PrintErrln("Warning: the snapshot ends with a change of " + cli.TimeText(client.ChangeTime{Time: at}) + ". It lacks what was written after it was saved, also before --at.")
 		}
 	}
 	return cmp.Or(r.cmd.Flags().Set("rev", fmt.Sprint(r.request.Revision)), r.checkBase())
@@ -333,7 +329,7 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *outpu
 // checkBase returns an error if --unchanged-since would prevent all writes.
 func (r *reverting) checkBase() error {
 	if r.snapshot == "" && r.backup == "" && 0 < r.request.Base && r.request.Base < r.request.Revision {
-		return exit.Errorf(exit.Arguments, "--unchanged-since is before --rev, so no key could be written: "+
+		return cli.Errorf(cli.ExitArguments, "--unchanged-since is before --rev, so no key could be written: "+
 			"set it to the revision of the mistake, or to a later one")
 	}
 	return nil
@@ -344,7 +340,7 @@ func (r *reverting) confirm(plan *revert.Plan) error {
 	if r.yes {
 		return nil
 	}
-	confirmed, err := terminal.Confirm(r.cmd, "Change "+keyCount(plan.Changes())+"?")
+	confirmed, err := cli.Confirm(r.cmd, "Change "+keyCount(plan.Changes())+"?")
 	if err == nil && !confirmed {
 		return fmt.Errorf("the %s was not confirmed, and nothing was written", r.cmd.Name())
 	}
@@ -355,7 +351,7 @@ func (r *reverting) confirm(plan *revert.Plan) error {
 func (r *reverting) unprepared(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, revert.ErrBaseCompacted):
-		return exit.Advise(r.baseCompacted(), "nothing was written\n  "+r.startAgain())
+		return cli.Advise(r.baseCompacted(), "nothing was written\n  "+r.startAgain())
 	case !errors.Is(err, errs.ErrCompacted):
 		return err
 	}
@@ -363,7 +359,7 @@ func (r *reverting) unprepared(ctx context.Context, err error) error {
 	if oldest, err := r.request.Keys.Compacted(ctx); err == nil {
 		text += fmt.Sprintf(", and the history begins at revision %d", oldest)
 	}
-	return exit.Advise(errors.New(text), "nothing was written; take the old state from a backup: "+r.backupLines())
+	return cli.Advise(errors.New(text), "nothing was written; take the old state from a backup: "+r.backupLines())
 }
 
 // backupLines returns the command lines that take the old state from a snapshot and from an archive. Both keep
@@ -388,15 +384,15 @@ func (r *reverting) stopped(ctx context.Context, plan *revert.Plan, err error) e
 	if plan.Denied != nil {
 		next = r.deniedStep(plan.Denied) + ", and then " + next
 	}
-	text, steps := exit.Explain(r.s.advise(err))
-	steps = slices.DeleteFunc(steps, func(s string) bool { return s == exit.UnknownOutcomeStep }) // continuing finds that out
+	text, steps := cli.Explain(r.s.advise(err))
+	steps = slices.DeleteFunc(steps, func(s string) bool { return s == cli.UnknownOutcomeStep }) // continuing finds that out
 	if r.report.file == nil && errors.Is(err, errs.ErrPrefixQuota) {
 		steps = []string{"let root raise the limit with `quota set` at a member: a compaction would remove the old state"}
 	} else if r.report.file == nil && errors.Is(err, errs.ErrNoSpace) {
 		steps = []string{"the data quota is reached, or a disk is full: see `alarm list`. " +
 			"A compaction removes the old state, so root should run `snapshot save` first, for --from-snapshot"}
 	}
-	return exit.Advise(errors.New(text), strings.Join(append(steps, done+"; "+next), "\n  "))
+	return cli.Advise(errors.New(text), strings.Join(append(steps, done+"; "+next), "\n  "))
 }
 
 // incomplete returns an error if keys were left that the user may still want to revert.
@@ -405,10 +401,10 @@ func (r *reverting) incomplete(plan *revert.Plan) error {
 	switch {
 	case r.dryRun:
 	case large > 0:
-		return exit.Advise(fmt.Errorf("%s did not fit into a request", keyCount(large)),
+		return cli.Advise(fmt.Errorf("%s did not fit into a request", keyCount(large)),
 			"raise --max-request-bytes of the members and of this command, and continue with: "+r.line(plan.Base))
 	case conflicts > 0:
-		return exit.Advise(fmt.Errorf("the %s has left %s that changed after revision %d", r.cmd.Name(), keyCount(conflicts), plan.Base),
+		return cli.Advise(fmt.Errorf("the %s has left %s that changed after revision %d", r.cmd.Name(), keyCount(conflicts), plan.Base),
 			r.report.either("to keep those changes, do nothing: the revert has finished",
 				"to keep those changes, dump again and repeat your edit of such keys")+
 				"\n  to overwrite those changes, "+r.newPreview())

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -44,8 +44,8 @@ func TestRevertFromSnapshot(t *testing.T) {
 	}
 	tl.expect("get k --from-key", 0, "k/a\n2\nl\n2\n")
 	tl.expect(from+" --rev 2 --dry-run", 0, "- 2\n    + 1\n")
-	tl.expect(from+" --rev 5 --yes", exit.Failed, "revisions from 1 to 4")
-	out := tl.expect(from+" --unchanged-since 5 --yes", exit.Failed, "cannot apply --unchanged-since 5",
+	tl.expect(from+" --rev 5 --yes", cli.ExitFailed, "revisions from 1 to 4")
+	out := tl.expect(from+" --unchanged-since 5 --yes", cli.ExitFailed, "cannot apply --unchanged-since 5",
 		"--prefix --only-missing=true\n", "and delete later keys, look at a preview without --unchanged-since")
 	if strings.Contains(out, "--yes") || strings.Contains(out, "the preview") {
 		t.Fatal(out)
@@ -67,8 +67,8 @@ func TestRevertFromSnapshot(t *testing.T) {
 	}
 	saved[len(saved)/2]++
 	must.OK(t, os.WriteFile(path, saved, 0o600))
-	tl.expect(from+" --yes", exit.Failed, "is damaged")
-	tl.expect(from+".missing --yes", exit.IO)
+	tl.expect(from+" --yes", cli.ExitFailed, "is damaged")
+	tl.expect(from+".missing --yes", cli.ExitIO)
 }
 
 // Both commands need only the permissions for their keys, and print no password.
@@ -86,10 +86,10 @@ func TestUndoWithFewRights(t *testing.T) {
 	const ann = " --user ann:secret"
 	tl.expect("history rw/ --prefix"+ann, 0, "compacted at revision 4", "revision 6  deleted  rw/b")
 	tl.expect("history rw/none"+ann, 0, "No versions")
-	tl.expect("history other"+ann, exit.Failed, "permission denied")
+	tl.expect("history other"+ann, cli.ExitFailed, "permission denied")
 	out := tl.expect("revert rw/ --prefix --rev 5 --include-leased --yes"+ann, 0,
 		"leave   rw/b  (lease has ended)", "Reverted 1 key.", "--user=ann ")
-	out += tl.expect("revert ro/ --prefix --rev 5 --yes --user ann --password secret", exit.Failed, "permission denied", "at least 0 of 1 key", "--unchanged-since=7")
+	out += tl.expect("revert ro/ --prefix --rev 5 --yes --user ann --password secret", cli.ExitFailed, "permission denied", "at least 0 of 1 key", "--unchanged-since=7")
 	if strings.Contains(out, "secret") {
 		t.Fatal(out)
 	}
@@ -128,11 +128,11 @@ func TestRevertContinues(t *testing.T) {
 	var last string
 	err := tl.runWithInput(ctx, os.Stdin, func(text string) { last = text; interrupt() }, "revert", "k/", "--prefix", "--rev", "3", "--yes")
 	_, again, found := strings.Cut(last, "continue with: coordd ")
-	if !errors.Is(err, exit.ErrInterrupted) || !found {
+	if !errors.Is(err, cli.ErrInterrupted) || !found {
 		t.Fatalf("got %v, %q", err, last)
 	}
 	tl.expect("put k/a 2", 0)
-	tl.expect(again, exit.Failed, "leave   k/a  (changed after revision 4)", "Reverted 1 key.")
+	tl.expect(again, cli.ExitFailed, "leave   k/a  (changed after revision 4)", "Reverted 1 key.")
 	tl.expect("get k/ --prefix", 0, "k/a\n2\nk/b\n1\n")
 }
 
@@ -154,7 +154,7 @@ func TestRevertOnlyMissing(t *testing.T) {
 	tl.expect("del k/a", 0)
 	tl.expect(printed+" --yes", 0, "No key to change", "Left out: 3 keys")
 	tl.expect("compaction 8", 0)
-	tl.expect(revert+"--rev 3 --unchanged-since 4 --yes", exit.Failed,
+	tl.expect(revert+"--rev 3 --unchanged-since 4 --yes", cli.ExitFailed,
 		"--only-missing --prefix --rev=3 --unchanged-since=4 --from-snapshot=FILE",
 		"--only-missing --prefix --rev=3 --unchanged-since=4 --from-backup=URL")
 	tl.expect(revert+"--yes -w json --from-snapshot "+path, 0, `"reverted":1`, `"conflict":0`, `"kept":2`)

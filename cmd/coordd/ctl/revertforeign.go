@@ -6,8 +6,8 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/revert"
+	"github.com/coordd/coordd/admin/revert"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 // maxExamples is the number of keys that a warning names.

@@ -6,10 +6,9 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/dump"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/operator/revert"
+	"github.com/coordd/coordd/admin/revert"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/dump"
 )
 
 // revertReport prints what a revert or a load does. The exported fields are its JSON form.
@@ -26,7 +25,7 @@ type revertReport struct {
 	More            bool          `json:"more"`
 	FileCounts      *dump.Counts  `json:"file,omitempty"`
 
-	p     *output.Printer
+	p     *cli.Printer
 	file  *dump.File // nil for a revert
 	since int64      // the value of --unchanged-since, or 0
 	limit int
@@ -105,7 +104,7 @@ func keyCount(n int64) string {
 }
 
 // observer returns the observer that shows keys up to the limit, and the progress.
-func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
+func (r *revertReport) observer(progress *cli.Progress) revert.Observer {
 	if r.shown == nil {
 		r.shown = map[revert.Action]int{}
 		r.Keys = []revertedKey{}
@@ -129,7 +128,7 @@ func (r *revertReport) observer(progress *terminal.Progress) revert.Observer {
 				return nil
 			}
 			progress.End()
-			return r.p.Print(func(w *output.Lines) {
+			return r.p.Print(func(w *cli.Lines) {
 				if d.Action == revert.Lock && !certain {
 					w.Line("leave   %s  (%s; see --include-locks)", w.Key(d.Key), mayBeClaim)
 					return
@@ -156,7 +155,7 @@ func (r *revertReport) preview(plan *revert.Plan) error {
 	if r.p.Format == "json" {
 		return nil
 	}
-	return r.p.Print(func(w *output.Lines) {
+	return r.p.Print(func(w *cli.Lines) {
 		r.more(w)
 		state, goal := fmt.Sprint("revision ", plan.Revision), fmt.Sprint("Back to revision ", plan.Revision)
 		if r.file != nil {
@@ -189,7 +188,7 @@ func (r *revertReport) preview(plan *revert.Plan) error {
 }
 
 // more adds a line if keys were not shown since the last call.
-func (r *revertReport) more(w *output.Lines) {
+func (r *revertReport) more(w *cli.Lines) {
 	if r.More {
 		w.Line("Further keys are not shown: raise --limit, or set it to 0.")
 	}
@@ -197,7 +196,7 @@ func (r *revertReport) more(w *output.Lines) {
 }
 
 // left adds the numbers of keys that are not written, unless the preview has shown the same.
-func (r *revertReport) left(w *output.Lines, plan *revert.Plan) {
+func (r *revertReport) left(w *cli.Lines, plan *revert.Plan) {
 	say := func(format string, args ...any) {
 		if line := fmt.Sprintf(format, args...); !slices.Contains(r.said, line) {
 			r.said = append(r.said, line)
@@ -241,9 +240,9 @@ func (r *revertReport) result(plan *revert.Plan, finished bool) error {
 	r.Left = leftCounts{
 		n[revert.Conflict], n[revert.LeaseEnded], n[revert.TooLarge], n[revert.Lock], n[revert.Leased], n[revert.Kept],
 	}
-	return r.p.Show(output.View{
+	return r.p.Show(cli.View{
 		JSON: r,
-		Simple: func(w *output.Lines) {
+		Simple: func(w *cli.Lines) {
 			if finished && !r.DryRun && plan.Changes() > 0 {
 				r.more(w)
 				w.Line("%s %s.", r.either("Reverted", "Changed"), keyCount(plan.Reverted))

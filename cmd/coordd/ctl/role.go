@@ -12,15 +12,12 @@ import (
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/ops"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 func newRole(s *settings) *cobra.Command {
-	return cliargs.Group("role", "Manage roles and their permissions",
+	return cli.GroupCommand("role", "Manage roles and their permissions",
 		newRoleAdd(s), newRoleDelete(s), newRoleGet(s), newRoleList(s), newRoleGrant(s), newRoleRevoke(s))
 }
 
@@ -29,10 +26,10 @@ func newRoleAdd(s *settings) *cobra.Command {
 		Use:     "add <role>",
 		Short:   "Create a role without permissions",
 		Example: "  coordd role add readers",
-		Args:    cliargs.Arguments(1, 1, "a role"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
+		Args:    cli.Arguments(1, 1, "a role"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (cli.View, error) {
 			r, err := c.Users().AddRole(ctx, args[0])
-			return output.Done(r, "Role %s created", args[0]), err
+			return cli.DoneView(r, "Role %s created", args[0]), err
 		}),
 	}
 }
@@ -42,10 +39,10 @@ func newRoleDelete(s *settings) *cobra.Command {
 		Use:     "delete <role>",
 		Short:   "Delete a role",
 		Example: "  coordd role delete readers",
-		Args:    cliargs.Arguments(1, 1, "a role"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
+		Args:    cli.Arguments(1, 1, "a role"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (cli.View, error) {
 			r, err := c.Users().DeleteRole(ctx, args[0])
-			return output.Done(r, "Role %s deleted", args[0]), err
+			return cli.DoneView(r, "Role %s deleted", args[0]), err
 		}),
 	}
 }
@@ -55,15 +52,15 @@ func newRoleGet(s *settings) *cobra.Command {
 		Use:     "get <role>",
 		Short:   "Print the permissions of a role",
 		Example: "  coordd role get readers",
-		Args:    cliargs.Arguments(1, 1, "a role"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, args []string) error {
+		Args:    cli.Arguments(1, 1, "a role"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, args []string) error {
 			r, err := c.Users().Role(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			v := output.Done(r, "")
-			v.Simple = func(w *output.Lines) { writeRole(w, args[0], r) }
-			v.Fields = func(w *output.Lines) {
+			v := cli.DoneView(r, "")
+			v.Simple = func(w *cli.Lines) { writeRole(w, args[0], r) }
+			v.Fields = func(w *cli.Lines) {
 				w.Header(r.Header)
 				for _, perm := range r.Perm {
 					w.Line("\"PermType\" :  %v", perm.PermType) // two spaces, as in etcdctl
@@ -81,14 +78,14 @@ func newRoleList(s *settings) *cobra.Command {
 		Use:     "list",
 		Short:   "List the roles",
 		Example: "  coordd role list",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
+		Args:    cli.Arguments(0, 0, "no arguments"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, _ []string) error {
 			r, err := c.Users().Roles(ctx)
 			if err != nil {
 				return err
 			}
 			v := names(r, r.Roles)
-			v.Fields = func(w *output.Lines) {
+			v.Fields = func(w *cli.Lines) {
 				w.Header(r.Header)
 				quoted := make([]string, len(r.Roles))
 				for i, name := range r.Roles {
@@ -114,7 +111,7 @@ func (f *spanFlags) span(args []string) (string, []client.KeysOption, error) {
 	if len(args) > 0 && args[0] == "" && !f.prefix && !f.fromKey { // as etcdctl
 		return "\x00", nil, nil
 	}
-	return ops.Span(args, f.prefix, f.fromKey)
+	return keySpan(args, f.prefix, f.fromKey)
 }
 
 func newRoleGrant(s *settings) *cobra.Command {
@@ -129,23 +126,23 @@ func newRoleGrant(s *settings) *cobra.Command {
 		Short: "Let a role access keys",
 		Example: "  coordd role grant-permission readers read --prefix /config/\n" +
 			"  coordd role grant-permission operators readwrite --from-key \"\"    # all keys",
-		Args: cliargs.Arguments(2, 4, "a role, a type of access, and a key"),
+		Args: cli.Arguments(2, 4, "a role, a type of access, and a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, ok := types[strings.ToLower(args[1])]
 			if !ok {
-				return exit.Errorf(exit.Arguments, "bad type of access %q; use read, write or readwrite", args[1])
+				return cli.Errorf(cli.ExitArguments, "bad type of access %q; use read, write or readwrite", args[1])
 			}
 			key, keys, err := f.span(args[2:])
 			if err != nil {
 				return err
 			}
-			if f.prefix && key == "" && !cliargs.IsEtcdctl(cmd) {
-				return ops.EmptyPrefix("permit", "--from-key ''")
+			if f.prefix && key == "" && !cli.IsEtcdctl(cmd) {
+				return emptyPrefix("permit", "--from-key ''")
 			}
 			if len(args) == 4 && args[3] != "" && args[3] <= key && args[3] != "\x00" {
-				return exit.Errorf(exit.Arguments, "the range from %q to %q is empty: the end must come after the key", key, args[3])
+				return cli.Errorf(cli.ExitArguments, "the range from %q to %q is empty: the end must come after the key", key, args[3])
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				r, err := c.Users().Grant(ctx, args[0], t, key, keys...)
 				if err != nil {
 					return err
@@ -157,7 +154,7 @@ func newRoleGrant(s *settings) *cobra.Command {
 					fmt.Fprintf(p.ErrOut, "This permits only the key %q. For all keys that begin with %q, use --prefix %s\n",
 						key, start, keytext.Operands(start)) // error ignored: only advice
 				}
-				return p.Show(output.Done(r, "Role %s updated", args[0]))
+				return p.Show(cli.DoneView(r, "Role %s updated", args[0]))
 			})
 		},
 	}
@@ -173,13 +170,13 @@ func newRoleRevoke(s *settings) *cobra.Command {
 		Long: "Deletes a permission of a role. The keys must be exactly those for which it was granted; `coordd role get`\n" +
 			"prints them.",
 		Example: "  coordd role revoke-permission readers --prefix /config/",
-		Args:    cliargs.Arguments(1, 3, "a role and a key"),
+		Args:    cli.Arguments(1, 3, "a role and a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, keys, err := f.span(args[1:])
 			if err != nil {
 				return err
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				r, err := c.Users().Revoke(ctx, args[0], key, keys...)
 				if err != nil {
 					return err
@@ -193,7 +190,7 @@ func newRoleRevoke(s *settings) *cobra.Command {
 				case len(args) == 3 && args[1] != "" && args[2] != "":
 					what = "range [" + key + ", " + args[2] + ")"
 				}
-				return p.Show(output.Done(r, "Permission of %s is revoked from role %s", what, args[0]))
+				return p.Show(cli.DoneView(r, "Permission of %s is revoked from role %s", what, args[0]))
 			})
 		},
 	}
@@ -202,7 +199,7 @@ func newRoleRevoke(s *settings) *cobra.Command {
 }
 
 // writeRole adds the permissions of a role.
-func writeRole(l *output.Lines, name string, r *rpcpb.AuthRoleGetResponse) {
+func writeRole(l *cli.Lines, name string, r *rpcpb.AuthRoleGetResponse) {
 	l.Line("Role %s", name)
 	for _, part := range []struct {
 		title   string
@@ -222,7 +219,7 @@ func writeRole(l *output.Lines, name string, r *rpcpb.AuthRoleGetResponse) {
 }
 
 // keysText returns the keys of a permission, as a key or a range.
-func keysText(l *output.Lines, p *authpb.Permission) string {
+func keysText(l *cli.Lines, p *authpb.Permission) string {
 	key := l.Text(p.Key)
 	if len(p.RangeEnd) == 0 {
 		return key
@@ -238,14 +235,14 @@ func keysText(l *output.Lines, p *authpb.Permission) string {
 }
 
 // names returns a view of a response with names.
-func names(r output.Response, list []string) output.View {
-	v := output.Done(r, "")
-	v.Simple = func(w *output.Lines) {
+func names(r cli.Response, list []string) cli.View {
+	v := cli.DoneView(r, "")
+	v.Simple = func(w *cli.Lines) {
 		for _, name := range list {
 			w.Line("%s", name)
 		}
 	}
-	v.Fields = func(w *output.Lines) {
+	v.Fields = func(w *cli.Lines) {
 		w.Header(r.GetHeader())
 		for _, name := range list {
 			w.Line("%q", name)

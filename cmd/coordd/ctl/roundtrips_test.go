@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/services/groupkeys"
-	"github.com/coordd/coordd/internal/services/period"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/protocol/groupkeys"
+	"github.com/coordd/coordd/protocol/period"
 )
 
 const (
@@ -81,7 +81,7 @@ var uncounted = slices.Concat(
 
 // TestRoundTrips runs each command in a crowded lab. A round trip for each object would be far above the limits.
 func TestRoundTrips(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		l.populate()
@@ -160,7 +160,7 @@ func TestRoundTrips(t *testing.T) {
 			out, code := l.run(row.line)
 			trips := int(time.Since(begin) / roundTrip)
 			l.t.Logf("%4d round trips: %s", trips, row.line)
-			hasFindings := row.line == "doctor" && code == exit.Failed
+			hasFindings := row.line == "doctor" && code == cli.ExitFailed
 			if code != 0 && !hasFindings || !strings.Contains(strings.Join(strings.Fields(out), " "), row.output) {
 				l.t.Errorf("%s: exit code %d, and the output ends with %s", row.line, code, out[max(0, len(out)-400):])
 			} else if trips > row.trips {
@@ -191,11 +191,11 @@ func (l *lab) dump(prefix string) string {
 
 // TestRoundTripsOfCredentials checks the part of the command that reads users and roles. The rest needs TLS.
 func TestRoundTripsOfCredentials(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		u := l.nodes["m1"].Client().Users()
-		a := account{name: "shop", prefixes: []string{"/shop/"}}
+		a := userAccount{name: "shop", prefixes: []string{"/shop/"}}
 		for i := range crowd {
 			a.roles = append(a.roles, fmt.Sprintf("t%04d", i))
 			must.Get(u.AddWithoutPassword(l.t.Context(), a.roles[i]))(l.t)
@@ -224,14 +224,14 @@ func TestDefaultTimeoutIsForOneCall(t *testing.T) {
 		if l.want(add, 0); time.Since(begin) < 6*time.Second {
 			l.t.Errorf("the command took only %v", time.Since(begin))
 		}
-		l.want(add+" --command-timeout 5s", exit.Failed, "deadline exceeded")
+		l.want(add+" --command-timeout 5s", cli.ExitFailed, "deadline exceeded")
 		l.env["ETCDCTL_COMMAND_TIMEOUT"] = "5s"
-		l.want(add, exit.Failed, "deadline exceeded")
+		l.want(add, cli.ExitFailed, "deadline exceeded")
 		delete(l.env, "ETCDCTL_COMMAND_TIMEOUT")
 
 		l.moveAway(time.Hour)
 		begin = time.Now()
-		if l.want(add, exit.Failed); time.Since(begin) > 8*time.Second {
+		if l.want(add, cli.ExitFailed); time.Since(begin) > 8*time.Second {
 			l.t.Errorf("without a response, the command took %v", time.Since(begin))
 		}
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 )
@@ -17,7 +17,7 @@ import (
 func TestSecretCommands(t *testing.T) {
 	inLab(t, func(l *lab) {
 		file := l.path("cluster.secret")
-		l.want("secret new -w table "+file, exit.Feature)
+		l.want("secret new -w table "+file, cli.ExitFeature)
 		out := l.want("secret new "+file, 0, "Next:")
 		id := strings.TrimSpace(l.want("secret list "+file, 0))
 		content, err := os.ReadFile(file)
@@ -26,22 +26,22 @@ func TestSecretCommands(t *testing.T) {
 		l.want("secret remove "+file+" "+id, 1, "the only secret")
 		out += l.want("secret add "+file, 0, "remove "+id)
 		out += l.want("secret remove "+file+" "+string(content), 1, "no secret with this id")
-		out += l.want("get k --debug --secret-file "+string(content), exit.Arguments, "the secret itself")
+		out += l.want("get k --debug --secret-file "+string(content), cli.ExitArguments, "the secret itself")
 		out += l.want("secret remove "+file+" "+id, 0, "Next:", "only if they already have", "secret status")
 		if left := l.want("secret list "+file, 0); len(left) != 9 || strings.Contains(left, id) || strings.Contains(out, "coordd-secret-1") {
 			l.t.Errorf("left: %s, output:\n%s", left, out)
 		}
-		l.want("get k --endpoints http://m1:2379 --secret-file "+file, exit.Arguments, "has no TLS")
-		l.want("get k --credentials c --secret-file "+file, exit.Arguments, "takes the place")
-		l.want("credentials shop --out c", exit.Arguments, "set --secret-file")
+		l.want("get k --endpoints http://m1:2379 --secret-file "+file, cli.ExitArguments, "has no TLS")
+		l.want("get k --credentials c --secret-file "+file, cli.ExitArguments, "takes the place")
+		l.want("credentials shop --out c", cli.ExitArguments, "set --secret-file")
 		l.env["COORDD_SECRET_FILE"] = file
-		l.want("credentials shop --revoke --prefix p/", exit.Arguments, "only the name")
-		l.want("credentials shop --revoke --out=", exit.Arguments, "name a folder")
+		l.want("credentials shop --revoke --prefix p/", cli.ExitArguments, "only the name")
+		l.want("credentials shop --revoke --out=", cli.ExitArguments, "name a folder")
 		for flags, want := range map[string]string{
 			"--prefix=": "is empty", "--valid-for 0s": "--valid-for", "--proxy a:1": "without a scheme",
 			"--proxy a --role root": "no rights",
 		} {
-			l.want("credentials shop --out c "+flags, exit.Arguments, want)
+			l.want("credentials shop --out c "+flags, cli.ExitArguments, want)
 		}
 	})
 }
@@ -86,7 +86,7 @@ func TestGenerationsBelowTheirLevel(t *testing.T) {
 
 func TestReasonOfAWaitingMemberStaysWhole(t *testing.T) {
 	err := errors.New(errs.NotReady + `m3 does not answer: connection error: desc = "x509: unknown authority"`)
-	if got := exit.Reason(err); got != err.Error() || new(connection).permanent("m1:2379", err) != nil {
+	if got := cli.ErrorReason(err); got != err.Error() || new(connection).permanent("m1:2379", err) != nil {
 		t.Errorf("the error of m3 is taken for that of the endpoint: %s", got)
 	}
 }

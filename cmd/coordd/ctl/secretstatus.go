@@ -9,11 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 func newSecretStatus(s *settings) *cobra.Command {
@@ -26,7 +24,7 @@ func newSecretStatus(s *settings) *cobra.Command {
 			"The exit code is 0 only if the file has one secret, every member confirms that it accepts no other, and no program\n" +
 			"was refused for another one in the last ten minutes.",
 		Example: "  coordd secret status cluster.secret --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379",
-		Args:    cliargs.Arguments(0, 1, "at most one file"),
+		Args:    cli.Arguments(0, 1, "at most one file"),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.showRotation(cmd) },
 	}
 	s.register(c.PersistentFlags())
@@ -37,7 +35,7 @@ func newSecretStatus(s *settings) *cobra.Command {
 			return connect(cmd, nil)
 		}
 		if cmd.Flags().Changed("secret-file") && s.secretFile != args[0] {
-			return exit.Errorf(exit.Arguments, "the argument and --secret-file name different files: omit one of them")
+			return cli.Errorf(cli.ExitArguments, "the argument and --secret-file name different files: omit one of them")
 		}
 		if err := cmd.Flags().Set("secret-file", args[0]); err != nil {
 			return err
@@ -52,7 +50,7 @@ func (s *settings) showRotation(cmd *cobra.Command) error {
 		return err
 	}
 	if s.secret == nil {
-		return exit.Errorf(exit.Arguments, "name the secret file, such as cluster.secret")
+		return cli.Errorf(cli.ExitArguments, "name the secret file, such as cluster.secret")
 	}
 	deadline := time.Now().Add(max(doctorTimeout, s.dialTimeout))
 	answers, err := s.describeAll(cmd.Context(), 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
@@ -61,14 +59,14 @@ func (s *settings) showRotation(cmd *cobra.Command) error {
 		return err
 	}
 	r := doctor.ExamineRotation(answers, s.secret.Known().IDs(), s.connectionFlags())
-	err = s.Printer(cmd).Show(output.View{JSON: r, Simple: func(w *output.Lines) { writeRotation(w, r) }})
+	err = s.Printer(cmd).Show(cli.View{JSON: r, Simple: func(w *cli.Lines) { writeRotation(w, r) }})
 	if err == nil && r.Stage != doctor.StageOneSecret {
-		return &exit.Error{Code: exit.Failed}
+		return &cli.Error{Code: cli.ExitFailed}
 	}
 	return err
 }
 
-func writeRotation(w *output.Lines, r doctor.Rotation) {
+func writeRotation(w *cli.Lines, r doctor.Rotation) {
 	w.Line("Secrets in the file, oldest first: %s", strings.Join(r.Secrets, ", "))
 	w.Line("")
 	members := [][]string{{"MEMBER", "ROLE", "ACCEPTS"}}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
 )
 
 // nearby is the round trip, in milliseconds, below which members are at one site.
@@ -15,7 +15,7 @@ const nearby = 2
 func votes(m doctor.Member) bool { return m.Role == "leader" || m.Role == "voter" }
 
 // writeRoundTrips writes the round trips from all members to the voters: as a table, or as one line if all are short.
-func writeRoundTrips(w *output.Lines, members []doctor.Member) {
+func writeRoundTrips(w *cli.Lines, members []doctor.Member) {
 	voters := slices.DeleteFunc(slices.Clone(members), func(m doctor.Member) bool { return !votes(m) })
 	rows, longest := [][]string{{"ROUND TRIP"}}, 0.0
 	for _, to := range voters {
@@ -43,7 +43,7 @@ func writeRoundTrips(w *output.Lines, members []doctor.Member) {
 }
 
 // writePriorities writes the priorities of the voters, unless all are 0.
-func writePriorities(w *output.Lines, members []doctor.Member) {
+func writePriorities(w *cli.Lines, members []doctor.Member) {
 	var all []string
 	set := false
 	for _, m := range members {

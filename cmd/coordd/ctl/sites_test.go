@@ -12,10 +12,10 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // byJoin makes the members of a lab find each other by --join. Names that begin with r are replicas.
@@ -27,7 +27,7 @@ func byJoin(c *embed.Config) {
 }
 
 func TestReplicas(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = byJoin
 		for _, name := range []string{"m1", "m2", "m3", "r1", "r2"} { // more than --max-learners
@@ -42,7 +42,7 @@ func TestReplicas(t *testing.T) {
 		x := strings.Fields(l.want("member add x --replica --peer-urls http://x:2380", 0, "added as replica"))[1]
 		l.settle()
 		l.want("doctor", 1, "at http://x:2380", "It is a read replica")
-		l.want("member remove x", exit.Arguments, "no name before its first start")
+		l.want("member remove x", cli.ExitArguments, "no name before its first start")
 		l.want("member remove "+x, 0)
 		l.want("move-leader r1", 1, "bad leader transferee", "a read replica or a learner cannot lead")
 		for _, command := range []string{"defrag", "endpoint status", "endpoint health", "endpoint hashkv"} {
@@ -68,7 +68,7 @@ func TestReplicas(t *testing.T) {
 }
 
 func TestReplicaOnAnOldCopyOfItsDisk(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = byJoin
 		for _, name := range []string{"m1", "m2", "m3", "r1"} {
@@ -95,7 +95,7 @@ func TestReplicaOnAnOldCopyOfItsDisk(t *testing.T) {
 
 // A client keeps many short leases through each member, although the leader needs long to hear from a majority.
 func TestLeasesOverSlowLinks(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		names := []string{"m1", "m2", "m3"}
 		l.found(names...)
@@ -123,7 +123,7 @@ func TestLeasesOverSlowLinks(t *testing.T) {
 }
 
 func TestReplicaWithoutVoters(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = byJoin
 		for _, name := range []string{"m1", "r1"} {
@@ -155,7 +155,7 @@ func (l *lab) wantNoJoin(name string, replica bool, reason string) {
 }
 
 func TestReplicasWaitForTheLevel(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { byJoin(c); c.MaxFormatLevel = 3 }
 		l.found("m1")
@@ -166,7 +166,7 @@ func TestReplicasWaitForTheLevel(t *testing.T) {
 
 // A replica that is slow or full says so, and the voters go on.
 func TestReplicaInTrouble(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) {
 			if byJoin(c); c.Replica {
@@ -193,7 +193,7 @@ func TestReplicaInTrouble(t *testing.T) {
 
 // A replica with a larger quota cannot fill the voters without bound.
 func TestReplicaFillsTheQuota(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) {
 			if byJoin(c); !c.Replica {
@@ -210,7 +210,7 @@ func TestReplicaFillsTheQuota(t *testing.T) {
 }
 
 func TestReplicaFromAnOldCopy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = byJoin
 		for _, name := range []string{"m1", "m2", "r1"} {
@@ -241,7 +241,7 @@ func TestReplicaFromAnOldCopy(t *testing.T) {
 }
 
 func TestPriorities(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.LeaderPriority = map[string]int{"m2": 1, "m3": -1}[c.Name] }
 		l.found("m1", "m2", "m3")
@@ -270,7 +270,7 @@ func TestPriorities(t *testing.T) {
 }
 
 func TestPreferredVoterThatIsBehind(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.LeaderPriority = map[string]int{"m2": 1}[c.Name] }
 		l.found("m1", "m2", "m3")

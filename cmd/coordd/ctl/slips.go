@@ -12,14 +12,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/admin/browse"
+	"github.com/coordd/coordd/admin/revert"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/history"
-	"github.com/coordd/coordd/internal/operator/revert"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 const addPrefix = "This was only the key itself. For the keys below it, add --prefix."
@@ -34,7 +33,7 @@ var (
 // hintAtPatterns writes a hint for each key or prefix of a command line that looks like a pattern, unless keys really
 // begin with it. It finds them by the usage and the names of the flags, so a new command needs no code for that.
 func (s *settings) hintAtPatterns(cmd *cobra.Command, args []string) {
-	if cliargs.IsEtcdctl(cmd) || cmd.Name() == "put" { // put names a new key
+	if cli.IsEtcdctl(cmd) || cmd.Name() == "put" { // put names a new key
 		return
 	}
 	var typed, flag []string
@@ -94,14 +93,14 @@ func prefixSlip(key string, prefix bool) string {
 }
 
 // hintAtKey writes a hint if get or del has found nothing for one key or prefix. etcdctl writes none.
-func hintAtKey(p *output.Printer, cmd *cobra.Command, found int64, args []string, prefix, fromKey bool) {
-	if found == 0 && len(args) == 1 && !fromKey && !cliargs.IsEtcdctl(cmd) {
+func hintAtKey(p *cli.Printer, cmd *cobra.Command, found int64, args []string, prefix, fromKey bool) {
+	if found == 0 && len(args) == 1 && !fromKey && !cli.IsEtcdctl(cmd) {
 		p.Hint(prefixSlip(args[0], prefix))
 	}
 }
 
 // keysSlip is like prefixSlip, but also looks for keys below the key.
-func keysSlip(ctx context.Context, keys history.Keys) string {
+func keysSlip(ctx context.Context, keys browse.HistoryKeys) string {
 	if hint := prefixSlip(keys.Key, keys.Prefix); hint != "" || keys.Prefix {
 		return hint
 	}
@@ -124,7 +123,7 @@ func (r *reverting) slip(ctx context.Context, plan *revert.Plan) string {
 
 // lastChangeIs reports whether revision rev has changed some keys, and no later one up to current has. It reports
 // false if it cannot find that out in the time for one response.
-func lastChangeIs(ctx context.Context, keys history.Keys, rev, current int64) (found bool) {
+func lastChangeIs(ctx context.Context, keys browse.HistoryKeys, rev, current int64) (found bool) {
 	ctx, cancel := context.WithTimeout(ctx, keys.Timeout)
 	defer cancel()
 	f := keys.Follow(ctx, rev)

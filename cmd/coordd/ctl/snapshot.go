@@ -15,19 +15,15 @@ import (
 
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/offline"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/disk/fstab"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/offline"
+	"github.com/coordd/coordd/datadir/fstab"
 	"github.com/coordd/coordd/snapshot"
 )
 
 func newSnapshot(s *settings) *cobra.Command {
 	files := s.forFiles()
-	return cliargs.Group("snapshot", "Back up the data, and restore it",
+	return cli.GroupCommand("snapshot", "Back up the data, and restore it",
 		newSnapshotSave(s), s.offline(offline.NewSnapshotStatus(files)), s.offline(offline.NewSnapshotVerify(files)),
 		s.offline(offline.NewSnapshotRestore(files)), s.offline(offline.NewSnapshotConvert(files)))
 }
@@ -49,13 +45,13 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			"In a pipeline, use set -o pipefail, so that you notice a failure. Commands read snapshots from gzip, zstd, bzip2,\n" +
 			"zip and tar files, which they unpack into TMPDIR.",
 		Example: "  coordd snapshot save backup.db --endpoints m1:2379\n  coordd snapshot save - | zstd > backup.db.zst",
-		Args:    cliargs.Arguments(1, 1, "a file name"),
+		Args:    cli.Arguments(1, 1, "a file name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if stale && etcd.Version != "" {
-				return exit.Errorf(exit.Arguments, "--allow-stale excludes --for-etcd, because etcd would use the "+
+				return cli.Errorf(cli.ExitArguments, "--allow-stale excludes --for-etcd, because etcd would use the "+
 					"missing revisions again: %s", convertStep)
 			}
-			unchecked := stale || cliargs.IsEtcdctl(cmd)
+			unchecked := stale || cli.IsEtcdctl(cmd)
 			step := "without a quorum or at a learner, name a single member with --endpoints, and add --allow-stale"
 			if etcd.Version != "" {
 				step = "without a quorum, " + convertStep
@@ -66,16 +62,16 @@ func newSnapshotSave(s *settings) *cobra.Command {
 					return err
 				}
 				s.endpoints = []string{endpoint}
-				terminal.Note(cmd, "Saving the data of the member at %s.", endpoint)
+				cli.Note(cmd, "Saving the data of the member at %s.", endpoint)
 			}
 			if len(s.endpoints) != 1 {
-				return exit.Errorf(exit.Arguments, "snapshot must be requested to one selected node, not multiple %v; give one with --endpoints", s.endpoints)
+				return cli.Errorf(cli.ExitArguments, "snapshot must be requested to one selected node, not multiple %v; give one with --endpoints", s.endpoints)
 			}
 			if err := cmp.Or(offline.RefuseTerminal(cmd, args[0]), offline.RefuseOverwrite(args[0], s.cert, s.key, s.ca, s.secretFile)); err != nil {
 				return err
 			}
 			warnOfMissingVolume(cmd, args[0])
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				if !unchecked || etcd.Version != "" {
 					if err := s.confirmCurrent(ctx, c); err != nil {
 						return s.unconfirmed(err, step)
@@ -112,7 +108,7 @@ func warnOfMissingVolume(cmd *cobra.Command, path string) {
 		return
 	}
 	if err := fstab.Check(path); err != nil {
-		terminal.Warn(cmd, fmt.Sprintf("the snapshot goes to another disk, and a later mount will hide it: %v.", err))
+		cli.Warn(cmd, fmt.Sprintf("the snapshot goes to another disk, and a later mount will hide it: %v.", err))
 	}
 }
 
@@ -151,7 +147,7 @@ func (s *settings) currentEndpoint(cmd *cobra.Command, step string) (string, err
 	} else if i := slices.Index(failures, nil); i >= 0 {
 		return s.endpoints[i], nil
 	}
-	return "", exit.OrInterrupted(cmd.Context(), s.unconfirmed(failures[0], step))
+	return "", cli.OrInterrupted(cmd.Context(), s.unconfirmed(failures[0], step))
 }
 
 // save receives a snapshot into the file at path, or into the standard output if path is "-". It
@@ -160,7 +156,7 @@ func (s *settings) save(ctx context.Context, c *client.Client, endpoint, path st
 	warned := false
 	accept := func(damage error) error {
 		if !force {
-			return exit.Errorf(exit.Failed, "%v; save the data of another member, or add --force if there is no better copy", damage)
+			return cli.Errorf(cli.ExitFailed, "%v; save the data of another member, or add --force if there is no better copy", damage)
 		}
 		if !warned {
 			offline.WarnOfDamage(cmd, damage)
@@ -194,21 +190,21 @@ func (s *settings) receiveSnapshot(
 		return "", err
 	}
 	defer snap.Close() // always returns nil
-	p := terminal.NewProgress(cmd)
+	p := cli.NewProgress(cmd)
 	defer p.End()
 	receive := func(w io.Writer) error {
 		_, err := io.CopyBuffer(w, &received{ctx: ctx, snap: snap, p: p}, make([]byte, 1<<20))
 		if status.Code(err) == codes.Unavailable {
-			return exit.Advise(err, "the transfer broke off, and cannot be resumed: check that the member runs, and repeat the command")
+			return cli.Advise(err, "the transfer broke off, and cannot be resumed: check that the member runs, and repeat the command")
 		}
 		return err
 	}
 	if offline.IsStream(path) {
-		return snap.Version(), exit.OfFile(offline.WriteSnapshot(cmd, path, receive))
+		return snap.Version(), cli.FileError(offline.WriteSnapshot(cmd, path, receive))
 	}
 	check := func(temp string) error { // etcd sends its data unchecked
 		p.End()
-		checking := terminal.NewProgress(cmd)
+		checking := cli.NewProgress(cmd)
 		err := snapshot.Check(ctx, temp, checking.Update)
 		checking.End()
 		if err != nil && ctx.Err() == nil {
@@ -216,19 +212,19 @@ func (s *settings) receiveSnapshot(
 		}
 		return err
 	}
-	return snap.Version(), exit.OfFile(snapshot.WriteChecked(path, receive, check))
+	return snap.Version(), cli.FileError(snapshot.WriteChecked(path, receive, check))
 }
 
 // received shows the progress of a snapshot while it is read.
 type received struct {
 	ctx  context.Context
 	snap *client.Snapshot
-	p    *terminal.Progress
+	p    *cli.Progress
 	done int64
 }
 
 func (r *received) Read(b []byte) (int, error) {
-	defer waiting.Begin(r.ctx, "waiting for the member to send more of the snapshot")()
+	defer cli.BeginWait(r.ctx, "waiting for the member to send more of the snapshot")()
 	n, err := r.snap.Read(b)
 	r.done += int64(n)
 	r.p.Update(r.done, r.done+r.snap.Remaining())

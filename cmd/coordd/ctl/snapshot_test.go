@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // Damaged data are saved and restored only with --force, and the new cluster can be backed up again.
@@ -40,16 +40,16 @@ func TestRescueDamagedData(t *testing.T) {
 	data, err := os.ReadFile(path)
 	must.OK(t, err)
 	must.OK(t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("CANARY"), []byte("BANARY")), 0o600))
-	expect("snapshot restore "+path+" --skip-hash-check --data-dir DIR/new", exit.Failed, "--force")
+	expect("snapshot restore "+path+" --skip-hash-check --data-dir DIR/new", cli.ExitFailed, "--force")
 	start("data")
 
 	const damage = "changed since they were written"
-	expect("snapshot save DIR/s.db", exit.Failed, "--force")
-	expect("snapshot save -", exit.Failed, damage)
+	expect("snapshot save DIR/s.db", cli.ExitFailed, "--force")
+	expect("snapshot save -", cli.ExitFailed, damage)
 	expect("snapshot verify DIR/s.db", 0, "is correct") // the earlier one
 	expect("snapshot save DIR/s.db --force", 0, damage)
-	expect("snapshot verify DIR/s.db", exit.Failed, damage)
-	expect("snapshot restore DIR/s.db --data-dir DIR/new", exit.Failed, damage)
+	expect("snapshot verify DIR/s.db", cli.ExitFailed, damage)
+	expect("snapshot restore DIR/s.db --data-dir DIR/new", cli.ExitFailed, damage)
 	expect("snapshot restore DIR/s.db --data-dir DIR/new --force", 0, damage)
 	start("new")
 	expect("get k", 0, "BANARY")
@@ -58,7 +58,7 @@ func TestRescueDamagedData(t *testing.T) {
 
 // Damage that a member finds only while it sends ends the stream before its checksum. --force gets the data whole.
 func TestDamageFoundDuringSave(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	for _, args := range []string{"FILE", "FILE --force", "-", "- --force"} {
 		tl := newTool(t)
 		run := func(stdin, line string) (out, errOut string, code int) {
@@ -108,13 +108,13 @@ func (f onWrite) Write(p []byte) (int, error) {
 }
 
 func TestAdviceAfterBrokenTransfer(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		l.write(30, 1<<20, 0) // more than the connection takes in advance
 		var errOut strings.Builder
 		code := l.runTo(onWrite(l.dropClients), &errOut, "snapshot save -")
-		if got := errOut.String(); code != exit.Failed || !strings.Contains(got, "repeat the command") || strings.Contains(got, "--command-timeout") {
+		if got := errOut.String(); code != cli.ExitFailed || !strings.Contains(got, "repeat the command") || strings.Contains(got, "--command-timeout") {
 			l.t.Errorf("exit code %d: %s", code, got)
 		}
 	})
@@ -123,7 +123,7 @@ func TestAdviceAfterBrokenTransfer(t *testing.T) {
 func TestDefragOfDirectoryInUse(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.found("m1")
-		l.want("defrag --data-dir "+l.path("m1"), exit.Failed, "is in use", "coordd defrag --endpoints")
+		l.want("defrag --data-dir "+l.path("m1"), cli.ExitFailed, "is in use", "coordd defrag --endpoints")
 	})
 }
 
@@ -139,7 +139,7 @@ func TestSnapshotStatusShowsPeerURLs(t *testing.T) {
 }
 
 func TestNoCommandPassesDamagedSnapshot(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	t.Chdir(tl.dir)
 	tl.expect("put k CANARY", 0)
@@ -159,7 +159,7 @@ func TestNoCommandPassesDamagedSnapshot(t *testing.T) {
 			"hashkv FILE", "snapshot restore FILE --data-dir new", "snapshot convert FILE etcd.db --for-etcd 3.6",
 			"backup open FILE -- true", "revert k --dry-run --from-snapshot FILE",
 		} {
-			tl.expect(strings.Replace(line, "FILE", name, 1), exit.Failed)
+			tl.expect(strings.Replace(line, "FILE", name, 1), cli.ExitFailed)
 		}
 	}
 	must.OK(t, os.WriteFile("db", data, 0o600)) // as the data file of a member

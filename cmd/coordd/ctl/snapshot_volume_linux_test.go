@@ -7,20 +7,20 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 func TestSnapshotBelowMissingVolume(t *testing.T) {
-	if !testmount.Inside(t) {
+	if !testenv.InsideMountNamespace(t) {
 		return
 	}
 	point, etc := t.TempDir(), t.TempDir()
 	must.OK(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("LABEL=b "+point+" ext4 nofail\n"), 0o600))
-	testmount.Bind(t, etc, "/etc", false)
+	testenv.BindMount(t, etc, "/etc", false)
 	tl := newTool(t)
 	save := "snapshot save " + filepath.Join(point, "s.db")
 	tl.expect(save, 0, "Warning", "line 1 of /etc/fstab", "Snapshot saved")
-	testmount.Bind(t, t.TempDir(), point, false)
+	testenv.BindMount(t, t.TempDir(), point, false)
 	if out := tl.expect(save, 0); strings.Contains(out, "Warning") {
 		t.Errorf("with the volume: %s", out)
 	}

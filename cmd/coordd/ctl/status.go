@@ -11,11 +11,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
 )
 
 const (
@@ -39,7 +36,7 @@ func newStatus(s *settings) *cobra.Command {
 			"catch_up.phase is checking (the leader verifies its file), receiving or opening during a snapshot, entries afterwards,\n" +
 			"and waiting after a failed transfer. Go programs call Client.Describe.",
 		Example: "  coordd status\n  coordd status -w json | jq -r '.members[] | select(.may_restart).name'",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var sum doctor.Summary
 			err := s.orPackagedMember(cmd, func() (err error) {
@@ -49,7 +46,7 @@ func newStatus(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			v := output.View{JSON: sum, Simple: func(w *output.Lines) { writeStatus(w, sum) }, Table: statusRows(sum)}
+			v := cli.View{JSON: sum, Simple: func(w *cli.Lines) { writeStatus(w, sum) }, Table: statusRows(sum)}
 			if err := s.Printer(cmd).Show(v); err != nil {
 				return err
 			}
@@ -58,9 +55,9 @@ func newStatus(s *settings) *cobra.Command {
 			}
 			switch sum.Condition {
 			case doctor.Unavailable:
-				return &exit.Error{Code: exit.Failed}
+				return &cli.Error{Code: cli.ExitFailed}
 			case doctor.Degraded:
-				return &exit.Error{Code: exitDegraded}
+				return &cli.Error{Code: exitDegraded}
 			}
 			return nil
 		},
@@ -72,26 +69,26 @@ func newStatus(s *settings) *cobra.Command {
 func noteUrgent(cmd *cobra.Command, s doctor.Summary) {
 	for _, e := range s.Endpoints {
 		if e.Member == "" {
-			terminal.Note(cmd, "Endpoint:     %s %s", e.Endpoint, e.Trouble)
+			cli.Note(cmd, "Endpoint:     %s %s", e.Endpoint, e.Trouble)
 		}
 	}
 	if len(s.Urgent) > 0 {
-		terminal.Note(cmd, "Urgent:       %s (see coordd doctor)", strings.Join(s.Urgent, ", "))
+		cli.Note(cmd, "Urgent:       %s (see coordd doctor)", strings.Join(s.Urgent, ", "))
 	}
 	if s.Restore != nil {
-		terminal.Note(cmd, "\n%s\nAny later writes are lost. See `coordd doctor`.", s.Restore.Seen())
+		cli.Note(cmd, "\n%s\nAny later writes are lost. See `coordd doctor`.", s.Restore.Seen())
 	}
 	if s.Rebuild != nil && s.Rebuild.Order != "" {
-		terminal.Note(cmd, "\n%s\n%s", s.Rebuild.Seen(), s.Rebuild.ByOrder())
+		cli.Note(cmd, "\n%s\n%s", s.Rebuild.Seen(), s.Rebuild.ByOrder())
 	} else if s.Rebuild != nil {
-		terminal.Note(cmd, "\n%s\nOn each missing machine, stop the member, run `coordd rejoin`, and start it.", s.Rebuild.Seen())
+		cli.Note(cmd, "\n%s\nOn each missing machine, stop the member, run `coordd rejoin`, and start it.", s.Rebuild.Seen())
 	}
 	if s.LaterCluster != "" {
-		terminal.Note(cmd, "\n%s\nRun `coordd doctor` before you start another member.", s.LaterCluster)
+		cli.Note(cmd, "\n%s\nRun `coordd doctor` before you start another member.", s.LaterCluster)
 	}
 }
 
-func writeStatus(w *output.Lines, s doctor.Summary) {
+func writeStatus(w *cli.Lines, s doctor.Summary) {
 	if s.Condition == doctor.Unavailable {
 		w.Line("Cluster %s is unavailable: %s sees no leader with a quorum.", s.ClusterID, s.SeenBy)
 	} else {
@@ -161,7 +158,7 @@ func writeStatus(w *output.Lines, s doctor.Summary) {
 }
 
 // writeNewest writes where the newest data are, if that is known.
-func writeNewest(w *output.Lines, n *doctor.Newest) {
+func writeNewest(w *cli.Lines, n *doctor.Newest) {
 	if n == nil || n.Member == "" {
 		return
 	}
@@ -196,7 +193,7 @@ func firstOf(names []string, n int) []string {
 }
 
 // writeCatchUps writes a paragraph about each member that is behind.
-func writeCatchUps(w *output.Lines, members []doctor.Member) {
+func writeCatchUps(w *cli.Lines, members []doctor.Member) {
 	for _, m := range members {
 		if m.CatchUp == nil {
 			continue
@@ -209,7 +206,7 @@ func writeCatchUps(w *output.Lines, members []doctor.Member) {
 }
 
 // writeFaults writes a paragraph about each sick member or link.
-func writeFaults(w *output.Lines, faults []doctor.Fault) {
+func writeFaults(w *cli.Lines, faults []doctor.Fault) {
 	for _, f := range faults {
 		w.Line("")
 		w.Wrapped("", f.Evidence)
@@ -220,7 +217,7 @@ func writeFaults(w *output.Lines, faults []doctor.Fault) {
 }
 
 // writeLastMove writes the last change of the leader for a symptom, unless a fault describes it.
-func writeLastMove(w *output.Lines, s doctor.Summary) {
+func writeLastMove(w *cli.Lines, s doctor.Summary) {
 	describes := func(f doctor.Fault) bool { return strings.Contains(f.Response, s.Moves[0].String()) }
 	if len(s.Moves) > 0 && !slices.ContainsFunc(s.Faults, describes) {
 		w.Wrapped("Leader moved: ", s.Moves[0].String())

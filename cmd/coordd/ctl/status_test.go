@@ -14,16 +14,16 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/cmd/coordd/internal/top"
+	"github.com/coordd/coordd/cmd/coordd/top"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/proxy"
 )
 
 // Status follows a cluster from healthy to unavailable, with a password, and always answers within two seconds.
 func TestStatus(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.lead("m2")
@@ -63,7 +63,7 @@ func TestStatus(t *testing.T) {
 
 // Status and doctor name a failed link and the move that it has caused. Afterwards, the move is only information.
 func TestStatusSickLink(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.lead("m1")
@@ -82,7 +82,7 @@ func TestStatusSickLink(t *testing.T) {
 // A member that has not become ready delays connections for up to 1.5 s, see TestAdmissionTime of package embed. Status
 // answers within two seconds also if another member is frozen then.
 func TestStatusAfterSlowConnection(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.lead("m2")
@@ -123,7 +123,7 @@ func (l *lab) proxy(namespace string) (stop func()) {
 
 // A proxy lists only itself as a member. Names work nevertheless, unless it has a namespace.
 func TestMemberNamesThroughProxy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3", "db1")
 		l.lead("m1")
@@ -148,7 +148,7 @@ func TestMemberNamesThroughProxy(t *testing.T) {
 
 // A proxy sends each call to another member. Top counts each member once nevertheless.
 func TestTopThroughProxy(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		defer l.proxy("")()
@@ -158,7 +158,7 @@ func TestTopThroughProxy(t *testing.T) {
 		defer stop()
 		for name, n := range l.nodes {
 			writers.Go(func() {
-				for pause := 250 * time.Millisecond; backoff.Sleep(ctx, pause) == nil; pause = 500 * time.Millisecond {
+				for pause := 250 * time.Millisecond; clock.Sleep(ctx, pause) == nil; pause = 500 * time.Millisecond {
 					_, _ = n.Client().Get(ctx, name+"/key") // top counts errors, too
 				}
 			})
@@ -176,7 +176,7 @@ func TestTopThroughProxy(t *testing.T) {
 }
 
 func TestMemberNames(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "db1", "m3") // db1 is a hexadecimal number
 		l.want("move-leader db1 --endpoints m1:2379,db1:2379,m3:2379", 0)
@@ -192,7 +192,7 @@ func TestMemberNames(t *testing.T) {
 
 // Top adds up the calls at all members. Names cannot control the terminal.
 func TestTop(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		ctx, c2, c3 := l.t.Context(), l.nodes["m2"].Client(), l.nodes["m3"].Client()

@@ -11,12 +11,9 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // connectionCheckInterval is the interval between checks of the connection of a command that runs
@@ -28,15 +25,15 @@ const terminalCheckInterval = 3 * time.Second
 
 // stream is like follow, for commands that wait for something without a time limit. It returns an error if no
 // member responds at first. If none responds later, the command waits until one does, and stream reports it.
-func (s *settings) stream(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *output.Printer) error) error {
-	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+func (s *settings) stream(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *cli.Printer) error) error {
+	return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 		answer := s.probe(ctx, c)
 		if err := unreached(c, answer); err != nil {
 			return err
 		}
 		if s.lacksGRPC(ctx, c, answer) {
-			terminal.Warn(cmd, "the endpoint answers gRPC calls with the HTTP status 404, "+
-				"so this command may wait forever: "+exit.NoGRPCStep+".")
+			cli.Warn(cmd, "the endpoint answers gRPC calls with the HTTP status 404, "+
+				"so this command may wait forever: "+cli.NoGRPCStep+".")
 		}
 		checks, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
@@ -77,7 +74,7 @@ func (cn *connection) lacksGRPC(ctx context.Context, c *client.Client, err error
 func unreached(c *client.Client, err error) error {
 	switch {
 	case errors.Is(err, errs.ErrNoLeader):
-		return exit.AdviseDoctor(err, withoutLeader(c.Endpoints()))
+		return cli.AdviseDoctor(err, withoutLeader(c.Endpoints()))
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, new(tlsError)):
 		return err
 	}
@@ -100,7 +97,7 @@ func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoi
 	for {
 		snapshot, err := c.Snapshot(hiddenDeadline{ctx}, endpoint)
 		call, ok := errors.AsType[*client.CallError](err)
-		if !ok || !errtext.ConnectTimedOut(call.Err) || backoff.Sleep(connecting, pause) != nil {
+		if !ok || !errtext.ConnectTimedOut(call.Err) || clock.Sleep(connecting, pause) != nil {
 			return snapshot, err
 		}
 	}
@@ -108,19 +105,19 @@ func (cn *connection) openSnapshot(ctx context.Context, c *client.Client, endpoi
 
 // reportConnection writes to the standard error when no member responds, and when one responds
 // again, until ctx ends.
-func (cn *connection) reportConnection(ctx context.Context, c *client.Client, p *output.Printer) {
+func (cn *connection) reportConnection(ctx context.Context, c *client.Client, p *cli.Printer) {
 	interval := connectionCheckInterval
-	if waiting.OnTerminal(ctx) {
+	if cli.WaitOnTerminal(ctx) {
 		interval = terminalCheckInterval
 	}
-	for lost := false; backoff.Sleep(ctx, interval) == nil; {
-		err := cn.reach(waiting.Silent(ctx), c)
+	for lost := false; clock.Sleep(ctx, interval) == nil; {
+		err := cn.reach(cli.WithoutNotices(ctx), c)
 		if ctx.Err() != nil {
 			return
 		}
 		switch now := err != nil; {
 		case now && !lost:
-			exit.Write(p.ErrOut, "no member responds, trying again: ", err, "")
+			cli.WriteError(p.ErrOut, "no member responds, trying again: ", err, "")
 			lost = true
 		case !now && lost:
 			fmt.Fprintln(p.ErrOut, "a member responds again") // there is no other place to report an error

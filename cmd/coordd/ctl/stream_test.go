@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -50,7 +50,7 @@ func TestStreamReportsLostConnection(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			(&connection{commandTimeout: 5 * time.Second}).reportConnection(ctx, c, &output.Printer{ErrOut: &out})
+			(&connection{commandTimeout: 5 * time.Second}).reportConnection(ctx, c, &cli.Printer{ErrOut: &out})
 		}()
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()

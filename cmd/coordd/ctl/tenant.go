@@ -8,41 +8,38 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/account"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/tenant"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/keytext"
 )
 
 func newTenant(s *settings) *cobra.Command {
-	c := cliargs.Group("tenant", "Share the cluster among tenants", newTenantAdd(s), newTenantList(s), newTenantRemove(s))
+	c := cli.GroupCommand("tenant", "Share the cluster among tenants", newTenantAdd(s), newTenantList(s), newTenantRemove(s))
 	c.Long = "A tenant is a user with a role, a prefix, a quota and isolated leases. These commands need the role root.\n" +
 		"The default of --command-timeout applies to each call. If you set the flag, it limits the whole command."
 	return c
 }
 
 // asTenantAdmin calls do within a series of calls, and adds the next step to its error.
-func (s *settings) asTenantAdmin(ctx context.Context, cmd *cobra.Command, c *client.Client, do func(context.Context, tenant.Admin) error) error {
-	progress := terminal.NewCount(cmd, "objects read")
+func (s *settings) asTenantAdmin(ctx context.Context, cmd *cobra.Command, c *client.Client, do func(context.Context, account.Admin) error) error {
+	progress := cli.NewCount(cmd, "objects read")
 	defer progress.End()
-	admin := tenant.Admin{
+	admin := account.Admin{
 		Client:   c,
 		Timeout:  s.commandTimeout,
 		Call:     s.callContext,
 		Progress: progress.Update,
 	}
 	err := s.series(ctx, cmd, func(calls *calls) error { return do(calls.ctx, admin) })
-	if refusal, ok := errors.AsType[*tenant.Refusal](err); ok {
-		return exit.Advise(err, refusal.Step)
+	if refusal, ok := errors.AsType[*account.Refusal](err); ok {
+		return cli.Advise(err, refusal.Step)
 	}
 	return err
 }
 
 func newTenantAdd(s *settings) *cobra.Command {
-	var spec tenant.Spec
+	var spec account.TenantSpec
 	var user newUserFlags
 	c := &cobra.Command{
 		Use:   "add <name[:password]>",
@@ -53,7 +50,7 @@ func newTenantAdd(s *settings) *cobra.Command {
 			"Repeat the command after an interruption. An existing user keeps its password.\n" +
 			"`quota set` and `lease isolate` change the limits.",
 		Example: "  coordd tenant add shop --keys 100000 --bytes 256MiB --user root",
-		Args:    cliargs.Arguments(1, 1, "a name"),
+		Args:    cli.Arguments(1, 1, "a name"),
 	}
 	c.Flags().StringVar(&spec.Prefix, "prefix", "", "prefix of the tenant's keys (default /tenants/NAME/)")
 	c.Flags().Var(quotaLimit{&spec.Quota.Keys, "keys"}, "keys", "largest number of keys, or none")
@@ -63,30 +60,30 @@ func newTenantAdd(s *settings) *cobra.Command {
 	user.register(c)
 	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if s.key != "" && s.cert == "" {
-			return exit.Errorf(exit.Arguments, "--key is the key file for TLS; did you mean --keys?")
+			return cli.Errorf(cli.ExitArguments, "--key is the key file for TLS; did you mean --keys?")
 		}
-		if err := tenant.CheckQuota(spec.Quota); err != nil {
-			return exit.With(exit.Arguments, err)
+		if err := account.CheckQuota(spec.Quota); err != nil {
+			return cli.WithExit(cli.ExitArguments, err)
 		}
-		if err := tenant.CheckPrefix(spec.Prefix); err != nil && cmd.Flags().Changed("prefix") {
-			return exit.With(exit.Arguments, err)
+		if err := account.CheckPrefix(spec.Prefix); err != nil && cmd.Flags().Changed("prefix") {
+			return cli.WithExit(cli.ExitArguments, err)
 		}
 		if spec.Name, spec.Password, err = user.read(cmd, args[0]); err != nil {
 			return err
 		}
-		if err := tenant.CheckName(spec.Name); err != nil {
-			return exit.With(exit.Arguments, err)
+		if err := account.CheckTenantName(spec.Name); err != nil {
+			return cli.WithExit(cli.ExitArguments, err)
 		}
-		return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-			var added tenant.Added
-			if err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin tenant.Admin) (err error) {
+		return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
+			var added account.AddedTenant
+			if err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin account.Admin) (err error) {
 				added, err = admin.Add(ctx, spec)
 				return asRoot(err, "tenants")
 			}); err != nil {
 				return err
 			}
 			printNotes(p, added.Notes)
-			return p.Show(output.Done(added.Response, "%s", added.Summary))
+			return p.Show(cli.DoneView(added.Response, "%s", added.Summary))
 		})
 	}
 	return c
@@ -99,11 +96,11 @@ func newTenantList(s *settings) *cobra.Command {
 		Long: "Prints each role that may read and write a prefix with a quota, and the leases of the user of its name.\n" +
 			"This includes tenants that were made with `user`, `role`, `credentials` and `quota`.",
 		Example: "  coordd tenant list --user root",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				var all []tenant.Tenant
-				if err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin tenant.Admin) (err error) {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
+				var all []account.Tenant
+				if err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin account.Admin) (err error) {
 					all, err = admin.List(ctx)
 					return err
 				}); err != nil {
@@ -124,7 +121,7 @@ type tenantJSON struct {
 	HasUser   bool  `json:"has_user"`
 }
 
-func tenantsView(all []tenant.Tenant) output.View {
+func tenantsView(all []account.Tenant) cli.View {
 	rows := [][]string{{"TENANT", "PREFIX", "KEYS", "BYTES", "USED", "LEASES"}}
 	list := []tenantJSON{}
 	for _, t := range all {
@@ -144,7 +141,7 @@ func tenantsView(all []tenant.Tenant) output.View {
 		rows = append(rows, slices.Concat([]string{t.Name}, quotaRow(t.Quota), []string{leases}))
 		list = append(list, j)
 	}
-	return output.ColumnsView(rows, map[string][]tenantJSON{"tenants": list})
+	return cli.ColumnsView(rows, map[string][]tenantJSON{"tenants": list})
 }
 
 func newTenantRemove(s *settings) *cobra.Command {
@@ -157,17 +154,17 @@ func newTenantRemove(s *settings) *cobra.Command {
 			"has another role. The values stay in the history until a compaction.\n" +
 			"Repeat the command after an interruption.",
 		Example: "  coordd tenant remove shop --user root",
-		Args:    cliargs.Arguments(1, 1, "a name"),
+		Args:    cli.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := tenant.CheckName(args[0]); err != nil {
-				return exit.With(exit.Arguments, err)
+			if err := account.CheckTenantName(args[0]); err != nil {
+				return cli.WithExit(cli.ExitArguments, err)
 			}
 			if err := s.SimpleOrJSON(); err != nil {
 				return err
 			}
-			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-				var plan tenant.Removal
-				err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin tenant.Admin) (err error) {
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
+				var plan account.TenantRemoval
+				err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin account.Admin) (err error) {
 					plan, err = admin.PlanRemoval(ctx, args[0])
 					return asRoot(err, "tenants")
 				})
@@ -177,8 +174,8 @@ func newTenantRemove(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				var done tenant.Removed
-				if err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin tenant.Admin) (err error) {
+				var done account.RemovedTenant
+				if err := s.asTenantAdmin(ctx, cmd, c, func(ctx context.Context, admin account.Admin) (err error) {
 					done, err = admin.Remove(ctx, plan)
 					return err
 				}); err != nil {
@@ -193,25 +190,25 @@ func newTenantRemove(s *settings) *cobra.Command {
 }
 
 // confirmRemoval returns nil if the operator wants to carry out the plan.
-func (s *settings) confirmRemoval(cmd *cobra.Command, plan tenant.Removal) error {
+func (s *settings) confirmRemoval(cmd *cobra.Command, plan account.TenantRemoval) error {
 	what := fmt.Sprintf("tenant %q and %s below %s", plan.Name, keyCount(plan.Keys), keytext.Key([]byte(plan.Prefix)))
-	if s.Format == "json" || terminal.Stdin(cmd) == nil {
-		return exit.Errorf(exit.Arguments, "tenant remove asks only on a terminal, and not with -w json: add --yes to delete %s", what)
+	if s.Format == "json" || cli.Stdin(cmd) == nil {
+		return cli.Errorf(cli.ExitArguments, "tenant remove asks only on a terminal, and not with -w json: add --yes to delete %s", what)
 	}
-	confirmed, err := terminal.Confirm(cmd, "Delete "+what+"?")
+	confirmed, err := cli.Confirm(cmd, "Delete "+what+"?")
 	if err == nil && !confirmed {
 		return errors.New("the removal was not confirmed, and nothing was changed")
 	}
 	return err
 }
 
-func showRemoved(p *output.Printer, plan tenant.Removal, done tenant.Removed) error {
+func showRemoved(p *cli.Printer, plan account.TenantRemoval, done account.RemovedTenant) error {
 	if done.LeasesLeft > 0 {
 		p.Note("Note: the tenant's leases that have keys outside its prefix stay until they expire (%d). "+
 			"`lease list --owner` prints them.", done.LeasesLeft)
 	}
-	return p.Show(output.View{
-		Simple: func(w *output.Lines) {
+	return p.Show(cli.View{
+		Simple: func(w *cli.Lines) {
 			w.Line("Removed tenant %s and %s below %s. Its values stay in the history until a compaction at revision %d or later.",
 				plan.Name, keyCount(done.Keys), keytext.Key([]byte(plan.Prefix)), done.Revision)
 		},

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -16,10 +16,10 @@ func TestTenantsHaveTheirOwnLeases(t *testing.T) {
 	tl := newNamingTool(t)
 	tl.expect("tenant add a:pw --bytes 1MiB --leases 1", 0, "/tenants/a/", "authentication is disabled")
 	tl.expect("auth enable --add-root --user root:pw", 0)
-	tl.expect("tenant add b:pw --keys 9 --user a:pw", exit.Failed, "need the role root")
+	tl.expect("tenant add b:pw --keys 9 --user a:pw", cli.ExitFailed, "need the role root")
 	tl.expect("tenant add b:pw --keys 9 --user root:pw", 0, "up to 1000 ", "without --bytes")
 	id := strings.Fields(tl.expect("lease grant 600 --user a:pw", 0))[1]
-	tl.expect("lease grant 600 --user a:pw", exit.Failed, "limit of leases")
+	tl.expect("lease grant 600 --user a:pw", cli.ExitFailed, "limit of leases")
 	tl.expect("put /tenants/a/k v --ttl 1h --user a:pw", 0)
 	tl.expect("lease list --user b:pw", 0, "found 0")
 	tl.expect("lease list --user root:pw", 0, id+"\n")
@@ -27,13 +27,13 @@ func TestTenantsHaveTheirOwnLeases(t *testing.T) {
 	tl.expect("lease timetolive --owner --user a:pw "+id, 0, ", owner(a)")
 	tl.match(0, `^OWNER.*\na +1 of 1 +1 +yes\n$`, "lease", "owners", "--user", "a:pw")
 	tl.expect("lease isolate a --user root:pw", 0, "limited to 1\n", "at its limit")
-	tl.expect("lease isolate a --leases 0", exit.Arguments, "above 0")
+	tl.expect("lease isolate a --leases 0", cli.ExitArguments, "above 0")
 	tl.expect("lease share a --user root:pw", 0)
 	tl.expect("lease grant 600 --user a:pw", 0)
 }
 
 func TestTenantAddContinuesAfterEachStep(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newNamingTool(t)
 	steps := []string{
 		"user add @:pw", "lease isolate @", "quota set /tenants/@/ --keys 1", "role add @",
@@ -56,14 +56,14 @@ func TestTenantAddRefusesMistakes(t *testing.T) {
 		tl.expect(line, 0)
 	}
 	before := tl.expect("auth status", 0) + tl.expect("quota list", 0)
-	tl.expect("tenant add b:pw", exit.Arguments, "needs --keys")
-	tl.expect("tenant add b:pw --keys 2 --prefix /b", exit.Arguments, "slash")
-	tl.expect("tenant add b:pw --keys 2 --prefix=", exit.Arguments, "slash")
-	tl.expect("tenant add root:pw --keys 2", exit.Arguments, "another name")
-	tl.expect("tenant add admin:pw --keys 2", exit.Failed, `has the role "root"`)
-	tl.expect("tenant add a:pw --keys 2 --prefix /a/", exit.Failed, "another permission")
+	tl.expect("tenant add b:pw", cli.ExitArguments, "needs --keys")
+	tl.expect("tenant add b:pw --keys 2 --prefix /b", cli.ExitArguments, "slash")
+	tl.expect("tenant add b:pw --keys 2 --prefix=", cli.ExitArguments, "slash")
+	tl.expect("tenant add root:pw --keys 2", cli.ExitArguments, "another name")
+	tl.expect("tenant add admin:pw --keys 2", cli.ExitFailed, `has the role "root"`)
+	tl.expect("tenant add a:pw --keys 2 --prefix /a/", cli.ExitFailed, "another permission")
 	for _, prefix := range []string{"/", "/tenants/a/", "/tenants/a/b/"} {
-		tl.expect("tenant add b:pw --keys 2 --prefix "+prefix, exit.Failed, `of role "a"`)
+		tl.expect("tenant add b:pw --keys 2 --prefix "+prefix, cli.ExitFailed, `of role "a"`)
 	}
 	if after := tl.expect("auth status", 0) + tl.expect("quota list", 0); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
@@ -93,8 +93,8 @@ func TestTenantAddRefusesOldValues(t *testing.T) {
 	}
 	tl.succeed("del /tenants/deleted/k")
 	before := tl.tenantParts()
-	tl.expect(add+"overwritten", exit.Failed, "could read deleted or overwritten values", "--inherit")
-	tl.expect(add+"deleted", exit.Failed, "coordd compaction")
+	tl.expect(add+"overwritten", cli.ExitFailed, "could read deleted or overwritten values", "--inherit")
+	tl.expect(add+"deleted", cli.ExitFailed, "coordd compaction")
 	if after := tl.tenantParts(); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
@@ -103,14 +103,14 @@ func TestTenantAddRefusesOldValues(t *testing.T) {
 
 	// A user gets nothing new only if its role has the permission already.
 	tl.succeed("user add granted --no-password", "role add granted", "user grant-role granted granted")
-	tl.expect(add+"granted", exit.Failed, "--inherit")
+	tl.expect(add+"granted", cli.ExitFailed, "--inherit")
 	tl.succeed("role grant-permission granted readwrite --prefix /tenants/granted/", add+"granted")
 }
 
 func TestTenantAddGrantsNothingToOtherUsers(t *testing.T) {
 	tl := newNamingTool(t)
 	tl.succeed("user add bob:pw", "role add shop", "user grant-role bob shop")
-	tl.expect("tenant add shop:pw --keys 9", exit.Failed, `user "bob" has it`)
+	tl.expect("tenant add shop:pw --keys 9", cli.ExitFailed, `user "bob" has it`)
 	tl.succeed("user revoke-role bob shop", "tenant add shop:pw --keys 9", "user grant-role bob shop", "tenant add shop:pw --keys 10")
 }
 
@@ -131,7 +131,7 @@ func TestHiddenLeaseIsNotCalledExpired(t *testing.T) {
 	tl.expect("auth enable --add-root --user root:pw", 0)
 	id := strings.Fields(tl.expect("lease grant 1h --user root:pw", 0))[1]
 	tl.expect("put /tenants/a/k old --user root:pw --lease "+id, 0)
-	tl.expect("lease timetolive --of-key /tenants/a/k --user a:pw", exit.Failed, "belongs to another user")
+	tl.expect("lease timetolive --of-key /tenants/a/k --user a:pw", cli.ExitFailed, "belongs to another user")
 	tl.expect("put /tenants/a/k new --user a:pw", 0)
 	tl.expect("revert /tenants/a/k --rev 2 --yes --user a:pw", 0, "if isolation hides it")
 	tl.expect("lease isolate root --user root:pw", 0, "still sees all leases", "coordd lease share")
@@ -152,7 +152,7 @@ func TestDoctorNamesTenantAtItsLimits(t *testing.T) {
 	} {
 		tl.expect(line, 0)
 	}
-	tl.expect("lease grant 1h --user a:pw", exit.Failed)
+	tl.expect("lease grant 1h --user a:pw", cli.ExitFailed)
 	_, refusal, _ := tl.run(ctx, strings.Repeat("value(\"a/k\") = \"v\"\n", 9)+"\nput a/k w\n\n\n", "txn", "--user", "a:pw")
 	out, _, _ := tl.run(ctx, "", "doctor", "--user", "root:pw")
 	for _, want := range []string{"user a has reached its limit of leases", "coordd lease owners", "user a has reached --max-txn-keys"} {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -49,15 +49,15 @@ func TestTenantRemoveDeletesOnlyTheTenant(t *testing.T) {
 		"tenant add a:pw --keys 9", "quota set /tenants/a/inner/ --keys 1",
 		"put /tenants/a/k former-value --user a:pw", "put /tenants/a/short v --ttl 1h --user a:pw", "lease grant 1h --user a:pw",
 	)
-	tl.expect("tenant remove a", exit.Arguments, `add --yes to delete tenant "a" and 2 keys below /tenants/a/`)
-	tl.expect("tenant remove a --yes --user ab:pw", exit.Failed, "need the role root")
+	tl.expect("tenant remove a", cli.ExitArguments, `add --yes to delete tenant "a" and 2 keys below /tenants/a/`)
+	tl.expect("tenant remove a --yes --user ab:pw", cli.ExitFailed, "need the role root")
 	tl.expect("tenant remove a --yes", 0, "Removed tenant a and 2 keys")
 	if after := tl.tenantParts(); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
-	tl.expect("tenant remove a --yes", exit.Failed, `no tenant "a"`)
+	tl.expect("tenant remove a --yes", cli.ExitFailed, `no tenant "a"`)
 
-	refusal := tl.expect("tenant add a:new --keys 9", exit.Failed, "history of /tenants/a/")
+	refusal := tl.expect("tenant add a:new --keys 9", cli.ExitFailed, "history of /tenants/a/")
 	tl.expect("history /tenants/a/k", 0, "former-value")
 	tl.succeed(regexp.MustCompile(`compaction \d+`).FindString(refusal), "tenant add a:new --keys 9")
 	if out := tl.succeed("history /tenants/a/ --prefix --user a:new", "lease list --user a:new"); strings.Contains(out, "former-value") || !strings.Contains(out, "found 0") {
@@ -98,18 +98,18 @@ func TestTenantRemoveRefusesMistakes(t *testing.T) {
 		"worker":    "no tenant",
 		"/":         "no tenant",
 	} {
-		tl.expect("tenant remove --yes "+name, exit.Failed, reason, "nothing was changed")
+		tl.expect("tenant remove --yes "+name, cli.ExitFailed, reason, "nothing was changed")
 	}
-	tl.expect("tenant remove --yes root", exit.Arguments, "is no tenant")
-	tl.match(exit.Arguments, "is empty", "tenant", "remove", "--yes", "")
-	tl.expect("tenant remove --yes held -w table", exit.Feature)
+	tl.expect("tenant remove --yes root", cli.ExitArguments, "is no tenant")
+	tl.match(cli.ExitArguments, "is empty", "tenant", "remove", "--yes", "")
+	tl.expect("tenant remove --yes held -w table", cli.ExitFeature)
 	if after := tl.tenantParts(); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
 }
 
 func TestTenantRemoveContinuesAfterEachStep(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newNamingTool(t)
 	before := tl.tenantParts()
 	for _, next := range []string{"UserDelete", "DeleteRange", "LeaseLeases", "Delete", "RoleDelete"} {

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
+	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // writeByMinute puts k/a with the values 1 to 3, a minute apart, and returns the times as they are printed.
@@ -27,7 +27,7 @@ func (l *lab) writeByMinute() (times []string) {
 }
 
 func TestCommandsByTime(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		times := l.writeByMinute()
@@ -54,11 +54,11 @@ func TestCommandsByTime(t *testing.T) {
 			l.t.Error(out)
 		}
 		l.want("get k/a --at now", 0, "is revision 5.")
-		l.want("revert k/a --yes --at 1h", exit.Failed, "before the first change", "would delete")
-		l.want("revert k/a --yes --at 1h --only-missing", exit.Failed, "before the first change", "no keys to bring")
+		l.want("revert k/a --yes --at 1h", cli.ExitFailed, "before the first change", "would delete")
+		l.want("revert k/a --yes --at 1h --only-missing", cli.ExitFailed, "before the first change", "no keys to bring")
 		l.want("compaction 5", 0)
 		l.want("history k/a --since 1h", 0, "all versions that are left", "revision 5 ")
-		l.want("revert k/a --yes --at "+after(90*time.Second), exit.Failed, "does not reach back", "up to revision 5", "--at=2000-", "--from-snapshot=FILE")
+		l.want("revert k/a --yes --at "+after(90*time.Second), cli.ExitFailed, "does not reach back", "up to revision 5", "--at=2000-", "--from-snapshot=FILE")
 		l.want("revert k/a --yes --from-snapshot "+l.path("backup.db")+" --at "+after(90*time.Second), 0, "is revision 3.")
 		l.want("get k/a", 0, "k/a 2")
 		l.want("revert k/a --dry-run --at now --from-snapshot "+l.path("backup.db"), 0, "the snapshot ends with a change of "+times[2])
@@ -69,7 +69,7 @@ func TestCommandsByTime(t *testing.T) {
 			"get k --at 1999-12-30T14:05 EST": "in quotes", "history k --since 1999-12-30 --until 1999-12-29": "is before --since",
 			"get k --at 20s ago": "in quotes", "history --since 1999-12-31 14:05 k": "in quotes", "watch k --since yesterday 14:05 -- true": "in quotes",
 		} {
-			l.want(line, exit.Arguments, want)
+			l.want(line, cli.ExitArguments, want)
 		}
 	})
 }
@@ -79,34 +79,34 @@ func TestWatchWithTimes(t *testing.T) {
 		l.found("m1")
 		times := l.writeByMinute()
 		// The command for the first event is missing, which ends the watch.
-		l.want("watch k/a --times --since 150s -- "+l.path("missing"), exit.IO, "is revision 3.", "PUT "+times[1]+" k/a 2")
-		l.want("watch k/a --times --rev 4 -w json -- "+l.path("missing"), exit.IO, `"Times":[{"time":"`)
+		l.want("watch k/a --times --since 150s -- "+l.path("missing"), cli.ExitIO, "is revision 3.", "PUT "+times[1]+" k/a 2")
+		l.want("watch k/a --times --rev 4 -w json -- "+l.path("missing"), cli.ExitIO, `"Times":[{"time":"`)
 	})
 }
 
 func TestTimesBelowTheirLevel(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.MaxFormatLevel = 3 }
 		l.found("m1")
 		l.writeByMinute()
 		l.want("history k/a --keys-only --limit 2", 0, "version 2 revision 4")
-		l.want("get k/a --at 1m", exit.Failed, "records no times")
-		l.want("watch k/a --times", exit.Failed, "omit --times")
+		l.want("get k/a --at 1m", cli.ExitFailed, "records no times")
+		l.want("watch k/a --times", cli.ExitFailed, "omit --times")
 
 		l.stop("m1")
 		l.flags = func(*embed.Config) {}
 		l.found("m1")
-		l.want("get k/a --at 1m", exit.Failed, "no change has a time yet")
+		l.want("get k/a --at 1m", cli.ExitFailed, "no change has a time yet")
 		l.want("put k/a 4", 0)
 		l.want("history k/a --keys-only", 0, "before "+time.Now().Add(time.Second).Format(spelling.TimeLayout)+" revision 2 ")
-		l.want("get k/a --at 1m", exit.Failed, "the times begin with revision 5")
+		l.want("get k/a --at 1m", cli.ExitFailed, "the times begin with revision 5")
 	})
 }
 
 // A holder that has waited has the lock since the hand-over.
 func TestLockHeldSince(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1")
 		var keys []string
@@ -157,7 +157,7 @@ func TestCommandsReadArchives(t *testing.T) {
 
 	data[len(data)-1]++
 	pack()
-	tl.expect("snapshot restore "+packed+" --data-dir "+plain+".c", exit.Failed, "snapshot "+packed+" is damaged")
+	tl.expect("snapshot restore "+packed+" --data-dir "+plain+".c", cli.ExitFailed, "snapshot "+packed+" is damaged")
 }
 
 func TestRoleForBackups(t *testing.T) {
@@ -168,12 +168,12 @@ func TestRoleForBackups(t *testing.T) {
 		tl.expect(line, 0)
 	}
 	save := "snapshot save " + filepath.Join(tl.dir, "backup.db")
-	tl.expect(save+" --user ann:secret", exit.Failed, "permission denied")
+	tl.expect(save+" --user ann:secret", cli.ExitFailed, "permission denied")
 	tl.expect(save+" --user cron:secret", 0)
 	tl.expect(save+" --user cron:secret --for-etcd 3.7", 0)
 	for _, line := range []string{"put k v", "compaction 1", "user add eve:secret", "defrag", "member remove 1"} {
-		tl.expect(line+" --user cron:secret", exit.Failed, "permission denied")
+		tl.expect(line+" --user cron:secret", cli.ExitFailed, "permission denied")
 	}
 	tl.expect("role delete coordd:backup --user root:secret", 0)
-	tl.expect(save+" --user cron:secret", exit.Failed, "permission denied")
+	tl.expect(save+" --user cron:secret", cli.ExitFailed, "permission denied")
 }

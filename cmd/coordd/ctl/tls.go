@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/dial"
+	"github.com/coordd/coordd/pkg/keytext"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/protocol/errtext"
+	"github.com/coordd/coordd/secret"
 )
 
 // tls returns the option for TLS that the flags require, or nil for connections without TLS.
@@ -38,7 +38,7 @@ func (cn *connection) tlsFiles() (*transport.TLSOptions, error) {
 		return nil, nil
 	}
 	if (cn.cert == "") != (cn.key == "") {
-		return nil, exit.Errorf(exit.Arguments, "set both --cert and --key, or neither")
+		return nil, cli.Errorf(cli.ExitArguments, "set both --cert and --key, or neither")
 	}
 	files := &transport.TLSOptions{
 		TrustedCAFile:      cn.ca,
@@ -51,7 +51,7 @@ func (cn *connection) tlsFiles() (*transport.TLSOptions, error) {
 		files.Issuer = &secret.Dialer{Source: cn.secret, Port: secret.ClientPort}
 	}
 	if _, err := files.Client(); err != nil {
-		return nil, exit.Errorf(exit.Arguments, "cannot use --cacert, --cert and --key: %w", err)
+		return nil, cli.Errorf(cli.ExitArguments, "cannot use --cacert, --cert and --key: %w", err)
 	}
 	return files, nil
 }
@@ -64,7 +64,7 @@ func (e tlsError) Error() string { return string(e) }
 
 // permanent returns an error that wraps a tlsError if that is the reason for a failed connection, and nil otherwise.
 func (cn *connection) permanent(endpoint string, err error) error {
-	text := exit.Reason(err)
+	text := cli.ErrorReason(err)
 	switch {
 	case errtext.ServerFailedTLS(text), errtext.RefusalReason(err) != "": // the server may recover
 		return nil
@@ -73,9 +73,9 @@ func (cn *connection) permanent(endpoint string, err error) error {
 	case errtext.NoPreface(text) && cn.credentials == "" && cn.secret == nil && !strings.HasPrefix(endpoint, "https://"):
 		refusal := &client.CallError{Endpoint: endpoint, Err: tlsError("the server requires TLS")}
 		if hasTLS, hasSecret := cn.probeTLS(endpoint); hasSecret {
-			return exit.Advise(refusal, secretStep)
+			return cli.Advise(refusal, secretStep)
 		} else if hasTLS {
-			return exit.Advise(refusal, "set --endpoints to https:// addresses, and --cacert to the CA file")
+			return cli.Advise(refusal, "set --endpoints to https:// addresses, and --cacert to the CA file")
 		}
 	}
 	return nil
@@ -89,7 +89,7 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 	err := &client.CallError{Endpoint: endpoint, Err: tlsError(text)}
 	switch {
 	case step != "":
-		return exit.Advise(err, step)
+		return cli.Advise(err, step)
 	case cn.secret != nil:
 		step = "the command has used the secret in " + keytext.Printable(cn.secretFile) +
 			": check --endpoints, and --secret-file or COORDD_SECRET_FILE"
@@ -97,10 +97,10 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 			step += ".\n  If you have replaced the secret in the member's file, it still accepts " + id +
 				" until it restarts: see `coordd secret status`"
 		}
-		return exit.Advise(err, step)
+		return cli.Advise(err, step)
 	case cn.credentials == "":
 		if _, hasSecret := cn.probeTLS(endpoint); hasSecret {
-			return exit.Advise(err, secretStep)
+			return cli.Advise(err, secretStep)
 		}
 	}
 	return err
@@ -109,7 +109,7 @@ func (cn *connection) adviseTLS(endpoint, text string) error {
 // probeTLS reports whether the server at an endpoint responds to a TLS handshake, and whether a secret
 // has issued its certificate.
 func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
-	ctx, cancel := nettimeout.WithTimeout(context.Background(), cn.dialTimeout)
+	ctx, cancel := dial.WithTimeout(context.Background(), cn.dialTimeout)
 	defer cancel()
 	if strings.HasPrefix(endpoint, "unix:") || strings.HasPrefix(endpoint, "unixs:") {
 		return false, false
@@ -118,7 +118,7 @@ func (cn *connection) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		address = net.JoinHostPort(strings.Trim(address, "[]"), "2379")
 	}
-	raw, err := nettimeout.Dial(ctx, "tcp", address)
+	raw, err := dial.Dial(ctx, "tcp", address)
 	if err != nil {
 		return false, false
 	}

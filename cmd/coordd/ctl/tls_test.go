@@ -10,12 +10,12 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/testcert"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The flags for TLS work, and each mistake with them ends a command at once, with advice that names its cause.
 func TestTLSFlags(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	ca, other := testcert.New(t), testcert.New(t)
 	me, foreign := ca.Issue(t.TempDir(), "me"), other.Issue(t.TempDir(), "me")
 	serve := func(url string, tls embed.TLSOptions) string {

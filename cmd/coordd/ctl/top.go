@@ -15,14 +15,10 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/cmd/coordd/internal/top"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
-	"github.com/coordd/coordd/internal/base/nettimeout"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/cmd/coordd/top"
+	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/pkg/dial"
 )
 
 // The size of the output of top without a terminal.
@@ -36,26 +32,26 @@ func newTop(s *settings) *cobra.Command {
 			"and needs the role root. Members collect these statistics only while the command runs.\n" +
 			"Without a terminal, or with -w json, it prints one measurement.",
 		Example: "  coordd top\n  coordd top --interval 10s -w json",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
+		Args:    cli.Arguments(0, 0, "no arguments"),
 	}
 	interval := c.Flags().Duration("interval", time.Second, "duration of each measurement, from 100ms to 10s")
 	depth := c.Flags().Int("depth", 2, "number of parts of a key, separated by slashes, that form its prefix")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *interval < 100*time.Millisecond || *interval > 10*time.Second || *depth < 1 || *depth > top.MaxDepth {
-			return exit.Errorf(exit.Arguments, "--interval must be from 100ms to 10s, and --depth from 1 to %d", top.MaxDepth)
+			return cli.Errorf(cli.ExitArguments, "--interval must be from 100ms to 10s, and --depth from 1 to %d", top.MaxDepth)
 		}
 		m := &meter{settings: s, interval: *interval, clients: map[string]*client.Client{}}
 		defer m.keepClients(nil)
 		frame, err := m.measure(cmd.Context(), *depth)
 		if err != nil {
-			return exit.OrInterrupted(cmd.Context(), err)
+			return cli.OrInterrupted(cmd.Context(), err)
 		}
-		if out := terminal.Of(cmd.OutOrStdout()); out != nil && terminal.Stdin(cmd) != nil && s.Format == "simple" {
-			return top.Run(waiting.Silent(cmd.Context()), cmd.InOrStdin(), out, frame, *depth, *interval, m.measure)
+		if out := cli.TerminalOf(cmd.OutOrStdout()); out != nil && cli.Stdin(cmd) != nil && s.Format == "simple" {
+			return top.Run(cli.WithoutNotices(cmd.Context()), cmd.InOrStdin(), out, frame, *depth, *interval, m.measure)
 		}
-		return s.Printer(cmd).Show(output.View{
+		return s.Printer(cmd).Show(cli.View{
 			JSON:   frame,
-			Simple: func(w *output.Lines) { w.Verbatim(top.Render(frame, topWidth, topHeight)) },
+			Simple: func(w *cli.Lines) { w.Verbatim(top.Render(frame, topWidth, topHeight)) },
 		})
 	}
 	return c
@@ -99,7 +95,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 		}
 		used, clients[i] = append(used, strings.Join(endpoints, ",")), c
 		asking.Go(func() {
-			limited, cancel := nettimeout.WithTimeoutFor(ctx, time.Now(), m.interval+m.dialTimeout, endpoints...)
+			limited, cancel := dial.WithTimeoutFor(ctx, time.Now(), m.interval+m.dialTimeout, endpoints...)
 			defer cancel()
 			result.Activity, result.Err = m.ask(limited, c, member, depth)
 		})
@@ -127,7 +123,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 func (m *meter) ask(ctx context.Context, c *client.Client, member doctor.Member, depth int) (*coorddpb.ActivityResponse, error) {
 	a, err := c.Activity(ctx, "", m.interval, depth)
 	if errors.Is(err, errs.ErrPermissionDenied) {
-		return nil, exit.Advise(err, "top needs the role root, because it shows the names of keys and clients")
+		return nil, cli.Advise(err, "top needs the role root, because it shows the names of keys and clients")
 	}
 	if err != nil {
 		return nil, m.diagnosticError(err)

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -36,15 +36,15 @@ func TestPutWithTTL(t *testing.T) {
 		"--ttl 0": "omit --ttl", "--ttl -5": "omit --ttl", "--ttl -5s": "omit --ttl", "--ttl 9000000001": "omit --ttl",
 		"--ttl=": "whole number", "--ttl 1500ms": "seconds", "--ttl 5 --lease 1f": "only one", "--ttl 5 --ignore-lease": "only one",
 	} {
-		tl.match(exit.Arguments, want, strings.Fields("put k v "+flags)...)
+		tl.match(cli.ExitArguments, want, strings.Fields("put k v "+flags)...)
 		tl.stdin = "\nput k v " + flags + "\n\n\n"
-		tl.match(exit.Input, want, "txn")
+		tl.match(cli.ExitInput, want, "txn")
 	}
 	check(7200)
 }
 
 func TestExpiryIsMarked(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newNamingTool(t)
 	tl.match(0, "OK", "put", "k/deleted", "v")
 	tl.match(0, "1", "del", "k/deleted")
@@ -113,14 +113,14 @@ func (w *stopAt) WriteString(s string) (int, error) {
 func TestTimeLeftOfKey(t *testing.T) {
 	tl := newNamingTool(t)
 	left := []string{"lease", "timetolive", "--of-key", "k"}
-	tl.match(exit.Failed, "does not exist", left...)
+	tl.match(cli.ExitFailed, "does not exist", left...)
 	tl.match(0, "OK", "put", "k", "v", "--ttl", "1h")
 	tl.match(0, `TTL\(3600s\)`, left...)
-	tl.match(exit.Arguments, "add --of-key", "lease", "timetolive", "k")
+	tl.match(cli.ExitArguments, "add --of-key", "lease", "timetolive", "k")
 	tl.match(0, "OK", "put", "k", "--ignore-value", "--ttl", "2h")
 	tl.match(0, "OK", "put", "k", "w", "--ignore-lease")
 	tl.match(0, `TTL\(7200s\)`, left...)
 	tl.match(0, "OK", "put", "k", "--ignore-value")
-	tl.match(exit.Failed, "does not expire", left...)
+	tl.match(cli.ExitFailed, "does not expire", left...)
 	tl.match(0, "^k\nw\n$", "get", "k")
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // want runs a command whose arguments are separated by bars. It checks the exit code, and a text on either stream.
@@ -35,19 +35,19 @@ func TestValuesAsTyped(t *testing.T) {
 	for _, command := range []string{"endpoint|status", "endpoint|hashkv", "defrag", "snapshot|save|~/first.db"} {
 		tl.want(command+"|--endpoints=:1/v3", 0, "")
 	}
-	tl.want("get|a|--endpoints=a:1;b:1", exit.Arguments, "commas")
+	tl.want("get|a|--endpoints=a:1;b:1", cli.ExitArguments, "commas")
 	tl.want("get|a|--rev=2\r", 0, "a\nb\n")
 	for _, args := range []string{"get|a|--rev=09", "get|a|--limit=010", "revert|a|--rev=010|--yes"} {
-		tl.want(args, exit.Arguments, "leading zero")
+		tl.want(args, cli.ExitArguments, "leading zero")
 	}
 	tl.want("lease|grant|1m", 0, "TTL(60s)")
 	tl.want("lease|grant|060", 0, "TTL(60s)")
-	tl.want("compaction|1,000", exit.Arguments, "separators")
+	tl.want("compaction|1,000", cli.ExitArguments, "separators")
 	tl.want("snapshot|save|~/s.db", 0, "saved at "+filepath.Join(tl.dir, "s.db"))
 	tl.want("revert|a|--from-snapshot=~/s.db|--dry-run", 0, "No key to change")
 	tl.want("snapshot|restore|~/s.db|--data-dir=~/restored", 0, filepath.Join(tl.dir, "restored"))
 	tl.env["COORDD_DIAL_TIMEOUT"] = "5"
-	tl.want("get|a", exit.Arguments, "as in 5s")
+	tl.want("get|a", cli.ExitArguments, "as in 5s")
 }
 
 // Scripts for release 0.3 may have these arguments.
@@ -62,7 +62,7 @@ func TestDoubtfulValuesKeepTheirMeaning(t *testing.T) {
 	}
 	tl.want("snapshot|restore| a|--bump-revision=18446744073709551615|--help", 0, "Usage")
 	// A member would refuse this directory, unless it exists.
-	tl.want("snapshot|restore| a|--data-dir=new ", exit.Arguments, "begins or ends with")
+	tl.want("snapshot|restore| a|--data-dir=new ", cli.ExitArguments, "begins or ends with")
 	must.OK(t, os.Mkdir("new ", 0o700))
 	tl.want("snapshot|restore| a|--data-dir=new ", 0, "")
 	_, err := os.Stat("new /member")
@@ -82,7 +82,7 @@ func TestDecimalIDs(t *testing.T) {
 		t.Errorf("txn: %s", out)
 	}
 	tl.want("lease|revoke|8070450532247928833", 0, "lease 7000000000000001 revoked")
-	tl.want("lease|revoke|8.07e+18", exit.Arguments, "bad lease ID")
+	tl.want("lease|revoke|8.07e+18", cli.ExitArguments, "bad lease ID")
 
 	list, err := tl.node.Client().MemberList(t.Context())
 	must.OK(t, err)
@@ -99,8 +99,8 @@ func TestRoundedIDs(t *testing.T) {
 	grant := &rpcpb.LeaseGrantRequest{ID: neighbour, TTL: 600}
 	_, err := services.NewLeaseClient(tl.node.Conn()).LeaseGrant(t.Context(), grant)
 	must.OK(t, err)
-	tl.want(fmt.Sprint("lease|revoke|", neighbour), exit.Arguments, fmt.Sprintf("write %x if", neighbour))
-	tl.want(fmt.Sprint("put|k|v|--lease=", neighbour), exit.Arguments, "rounded")
+	tl.want(fmt.Sprint("lease|revoke|", neighbour), cli.ExitArguments, fmt.Sprintf("write %x if", neighbour))
+	tl.want(fmt.Sprint("put|k|v|--lease=", neighbour), cli.ExitArguments, "rounded")
 	_, out, code := tl.run(t.Context(), fmt.Sprintf("lease(k) = %d\n\n\n\n", neighbour), "txn")
 	if code == 0 || !strings.Contains(out, "rounded") {
 		t.Errorf("txn: exit code %d: %s", code, out)
@@ -112,7 +112,7 @@ func TestRoundedIDs(t *testing.T) {
 	id := list.Members[0].ID
 	if rounded := strconv.FormatFloat(float64(id), 'f', -1, 64); rounded != fmt.Sprint(id) {
 		for _, remove := range []string{"member|remove|", "member|remove|--if-exists|"} {
-			tl.want(remove+rounded, exit.Arguments, fmt.Sprintf("rounded the id %x", id))
+			tl.want(remove+rounded, cli.ExitArguments, fmt.Sprintf("rounded the id %x", id))
 		}
 	}
 	members := []*rpcpb.Member{{ID: 7587869753155763213}}
@@ -135,7 +135,7 @@ func TestInputsAreNotOverwritten(t *testing.T) {
 		"convert|s.db|./s.db", "convert|s.db|link.db", "convert|link.db|s.db", "save|data/member/snap/db",
 		"convert|stopped|stopped/member/snap/db|--wal-dir=wal", "convert|stopped|" + segments[0] + "|--wal-dir=wal",
 	} {
-		tl.want("snapshot|"+args+"|--for-etcd=3.6", exit.Arguments, "would destroy")
+		tl.want("snapshot|"+args+"|--for-etcd=3.6", cli.ExitArguments, "would destroy")
 	}
 	if after, err := os.ReadFile("s.db"); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("the snapshot has changed: %v", err)
@@ -147,7 +147,7 @@ func TestInputsAreNotOverwritten(t *testing.T) {
 }
 
 func TestHintsAfterEmptyResults(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	tl := newTool(t)
 	tl.want("put|app/a|good", 0, "OK") // revision 2
 	tl.want("put|app/a|bad", 0, "OK")
@@ -205,12 +205,12 @@ func TestEmptyPrefixIsRefused(t *testing.T) {
 	tl.want("put|a|1", 0, "OK")
 	tl.want("put|b|1", 0, "OK")
 	tl.want("role|add|r", 0, "created")
-	tl.want("del||--prefix", exit.Arguments, "--from-key ''")
-	tl.want("revert||--prefix|--rev=1|--yes", exit.Arguments, "--all")
-	tl.want("role|grant-permission|r|read||--prefix", exit.Arguments, "--from-key ''")
+	tl.want("del||--prefix", cli.ExitArguments, "--from-key ''")
+	tl.want("revert||--prefix|--rev=1|--yes", cli.ExitArguments, "--all")
+	tl.want("role|grant-permission|r|read||--prefix", cli.ExitArguments, "--from-key ''")
 
 	tl.want("role|grant-permission|r|read||--from-key", 0, "updated")
-	tl.want("revert|a|--all|--rev=2|--yes", exit.Arguments, "no key with --all")
+	tl.want("revert|a|--all|--rev=2|--yes", cli.ExitArguments, "no key with --all")
 	tl.want("revert|--all|--rev=2|--dry-run", 0, "coordd revert --all --command-timeout=1m0s --rev=2 --unchanged-since=3")
 	tl.want("revert|--all|--rev=2|--yes", 0, "Reverted 1 key")
 	tl.want("del||--from-key", 0, "1\n")
@@ -227,7 +227,7 @@ func TestFlagsWithoutEffectAreRefused(t *testing.T) {
 		"backup|verify|a|--latest|--rev=2", "backup|open|s.db|--identity-file=i",
 	} {
 		_, out, code := tl.run(t.Context(), "", strings.Split(args, "|")...)
-		if code != exit.Arguments || !strings.Contains(out, "no effect") {
+		if code != cli.ExitArguments || !strings.Contains(out, "no effect") {
 			t.Errorf("%s: exit code %d: %s", args, code, out)
 		}
 	}

@@ -17,13 +17,13 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/internal/operator/doctor"
-	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/secret"
 )
 
 // onlineCommands has arguments for each command that uses a cluster. Those after a + get an answer
@@ -127,7 +127,7 @@ func silentPort(t *testing.T) string {
 
 // Each command that cannot reach a cluster ends by itself, and names the endpoint and the next step.
 func TestUnreachable(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	dial := new(net.Dialer).DialContext
 	for name, endpoint := range map[string]string{"nobody listens": deadPort(t), "nobody answers": silentPort(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -158,7 +158,7 @@ func TestDoctorWithoutAnswers(t *testing.T) {
 	_, output, code := new(tool).runWith(testnode.Context(t), new(net.Dialer).DialContext,
 		"doctor", "--endpoints", endpoints, "--dial-timeout", "100ms", "--command-timeout", "200ms")
 	for _, want := range []string{"--endpoints", "none of the 2 endpoints answers", "coordd rebuild --dry-run", "coordd rejoin"} {
-		if code != exit.Failed || !strings.Contains(output, want) {
+		if code != cli.ExitFailed || !strings.Contains(output, want) {
 			t.Errorf("want %q, got exit %d:\n%s", want, code, output)
 		}
 	}
@@ -172,7 +172,7 @@ func TestDoctorWhileMembersWait(t *testing.T) {
 	}
 	const besideBackups, nameTaken = " has backups. Run coordd rebuild", " has a taken name. Run coordd member remove"
 	answers := []doctor.Answer{waits("a", besideBackups), waits("b", besideBackups), waits("c", nameTaken)}
-	text := fmt.Sprintln(exit.Explain(withDisasterSteps(undescribed(answers), answers)))
+	text := fmt.Sprintln(cli.Explain(withDisasterSteps(undescribed(answers), answers)))
 	for _, part := range []string{"a has backups", "b has backups", "rebuild", "member remove"} {
 		if strings.Count(text, part) != 1 {
 			t.Errorf("want %q once:\n%s", part, text)
@@ -185,7 +185,7 @@ func TestSeveralEndpointsFail(t *testing.T) {
 	refused := &client.CallError{Endpoint: "b:1", Err: context.DeadlineExceeded, Last: syscall.ECONNREFUSED}
 	for endpoints, want := range map[string]string{"a:1,b:1": "lost its quorum", "b:1": "no server listens"} {
 		cn := &connection{endpoints: strings.Split(endpoints, ",")}
-		_, steps := exit.Explain(cn.advise(cn.suspectQuorum(refused)))
+		_, steps := cli.Explain(cn.advise(cn.suspectQuorum(refused)))
 		if len(steps) != 2 || !strings.Contains(steps[0], "at b:1") || !strings.Contains(steps[1], want) {
 			t.Errorf("%s: want the last attempt and %q, got %q", endpoints, want, steps)
 		}
@@ -222,7 +222,7 @@ func checkUnreachable(t *testing.T, dial func(context.Context, string, string) (
 			_, output, code := (&tool{stdin: input}).runWith(ctx, dial, args...)
 			if ctx.Err() != nil {
 				t.Errorf("%s: did not end", line)
-			} else if code != exit.Failed || !strings.Contains(output, endpoint) || !nextStep.MatchString(output) {
+			} else if code != cli.ExitFailed || !strings.Contains(output, endpoint) || !nextStep.MatchString(output) {
 				t.Errorf("%s: exit %d\n%s", line, code, output)
 			}
 		})

@@ -7,22 +7,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/admin/account"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/terminal"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/operator/password"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/protocol/errcode"
 )
 
 const root = "root" // the name of the user and of the role that may do everything
 
 func newAuth(s *settings) *cobra.Command {
-	return cliargs.Group("auth", "Switch authentication on and off", newAuthEnable(s), newAuthDisable(s), newAuthStatus(s))
+	return cli.GroupCommand("auth", "Switch authentication on and off", newAuthEnable(s), newAuthDisable(s), newAuthStatus(s))
 }
 
 func newAuthEnable(s *settings) *cobra.Command {
@@ -32,8 +29,8 @@ func newAuthEnable(s *settings) *cobra.Command {
 		Short:   "Enable authentication",
 		Long:    "Enables authentication. The user root must exist, unless --add-root is set. It gets the role root if it does not have it.",
 		Example: "  coordd user add root\n  coordd auth enable\n  coordd user list --user root",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
+		Args:    cli.Arguments(0, 0, "no arguments"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, _ []string) error {
 			if add {
 				if err := s.addRoot(ctx, c); err != nil {
 					return err
@@ -48,7 +45,7 @@ func newAuthEnable(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.Show(output.Done(r, "Authentication Enabled"))
+			return p.Show(cli.DoneView(r, "Authentication Enabled"))
 		}),
 	}
 	c.Flags().BoolVar(&add, "add-root", false, "if authentication is disabled, first create root or replace its password, with the password of --user root")
@@ -59,18 +56,18 @@ func newAuthEnable(s *settings) *cobra.Command {
 func (s *settings) addRoot(ctx context.Context, c *client.Client) error {
 	u := c.Users()
 	if s.user != root || s.password == "" {
-		return exit.Errorf(exit.Arguments, "--add-root needs --user root and its password")
+		return cli.Errorf(cli.ExitArguments, "--add-root needs --user root and its password")
 	}
-	if terminal.FromWindows(s.password) || strings.Contains(s.password, "\n") {
-		return exit.Errorf(exit.Arguments, "the password of root contains a line end or a byte order mark, which nobody could type: remove it")
+	if cli.FromWindows(s.password) || strings.Contains(s.password, "\n") {
+		return cli.Errorf(cli.ExitArguments, "the password of root contains a line end or a byte order mark, which nobody could type: remove it")
 	}
 	status, err := u.Status(ctx)
 	if err != nil || status.Enabled {
 		return err
 	}
 	if _, err = u.Add(ctx, root, s.password); errors.Is(err, errs.ErrUserAlreadyExist) {
-		if password.Missing(ctx, c, root) {
-			return exit.Advise(errors.New("root was created without a password, and cannot get one"),
+		if account.MissingPassword(ctx, c, root) {
+			return cli.Advise(errors.New("root was created without a password, and cannot get one"),
 				"nothing was changed: run `user delete root`, which also revokes its credentials, and repeat the command")
 		}
 		_, err = u.SetPassword(ctx, root, s.password)
@@ -92,10 +89,10 @@ func newAuthDisable(s *settings) *cobra.Command {
 		Use:     "disable",
 		Short:   "Disable authentication, so that everybody may do everything",
 		Example: "  coordd auth disable --user root",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
+		Args:    cli.Arguments(0, 0, "no arguments"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (cli.View, error) {
 			r, err := c.Users().Disable(ctx)
-			return output.Done(r, "Authentication Disabled"), err
+			return cli.DoneView(r, "Authentication Disabled"), err
 		}),
 	}
 }
@@ -105,14 +102,14 @@ func newAuthStatus(s *settings) *cobra.Command {
 		Use:     "status",
 		Short:   "Print whether authentication is enabled",
 		Example: "  coordd auth status",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
-		RunE: s.running(func(ctx context.Context, c *client.Client, p *output.Printer, _ []string) error {
+		Args:    cli.Arguments(0, 0, "no arguments"),
+		RunE: s.running(func(ctx context.Context, c *client.Client, p *cli.Printer, _ []string) error {
 			r, err := c.Users().Status(ctx)
 			if err != nil {
 				return err
 			}
-			v := output.Done(r, "Authentication Status: %v\nAuthRevision: %d", r.Enabled, r.AuthRevision)
-			v.Fields = func(w *output.Lines) {
+			v := cli.DoneView(r, "Authentication Status: %v\nAuthRevision: %d", r.Enabled, r.AuthRevision)
+			v.Fields = func(w *cli.Lines) {
 				w.Header(r.Header)
 				w.Field("Enabled", r.Enabled)
 				w.Field("AuthRevision", r.AuthRevision)
@@ -123,7 +120,7 @@ func newAuthStatus(s *settings) *cobra.Command {
 }
 
 func newUser(s *settings) *cobra.Command {
-	return cliargs.Group("user", "Manage users",
+	return cli.GroupCommand("user", "Manage users",
 		newUserAdd(s), newUserDelete(s), newUserGet(s), newUserList(s), newUserPassword(s), newUserGrantRole(s), newUserRevokeRole(s))
 }
 
@@ -136,15 +133,15 @@ func newUserAdd(s *settings) *cobra.Command {
 			"input. A user without a password is identified by the common name of its client certificate.\n" +
 			"With --new-user-password or --no-password, a colon belongs to the name.",
 		Example: "  coordd user add alice\n  coordd user add worker-7 --no-password",
-		Args:    cliargs.Arguments(1, 1, "a name"),
+		Args:    cli.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, password, err := f.read(cmd, args[0])
 			if err != nil {
 				return err
 			}
-			return s.call(cmd, func(ctx context.Context, c *client.Client) (output.View, error) {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (cli.View, error) {
 				r, err := addUser(ctx, c.Users(), name, password, f.without)
-				return output.Done(r, "User %s created", name), err
+				return cli.DoneView(r, "User %s created", name), err
 			})
 		},
 	}
@@ -171,21 +168,21 @@ func (f *newUserFlags) read(cmd *cobra.Command, arg string) (name, password stri
 		name, password, found = arg, "", false
 	}
 	switch {
-	case terminal.FromWindows(arg + f.given):
-		return "", "", exit.Errorf(exit.Arguments, "the name or the password of user %q contains a carriage return or a byte order mark: remove it, or send the password to the standard input", name)
+	case cli.FromWindows(arg + f.given):
+		return "", "", cli.Errorf(cli.ExitArguments, "the name or the password of user %q contains a carriage return or a byte order mark: remove it, or send the password to the standard input", name)
 	case name == "":
-		return "", "", exit.Errorf(exit.Arguments, "empty user name is not allowed")
+		return "", "", cli.Errorf(cli.ExitArguments, "empty user name is not allowed")
 	case f.without && f.given != "":
-		return "", "", exit.Errorf(exit.Arguments, "--no-password excludes a password")
+		return "", "", cli.Errorf(cli.ExitArguments, "--no-password excludes a password")
 	case f.given != "":
 		password, found = f.given, true
 	case found && password == "":
-		return "", "", exit.Errorf(exit.Arguments, "the password of user %q is empty: write the name without a colon to type one, or set --no-password", name)
+		return "", "", cli.Errorf(cli.ExitArguments, "the password of user %q is empty: write the name without a colon to type one, or set --no-password", name)
 	}
 	if !found && !f.without {
-		password, err = terminal.AskNewPassword(cmd, name, f.interactive)
-		if err != nil && terminal.Stdin(cmd) == nil && cmd.Parent().Name() == "tenant" {
-			err = exit.Advise(err, "a tenant that logs in with the files of `coordd credentials` needs --no-password")
+		password, err = cli.AskNewPassword(cmd, name, f.interactive)
+		if err != nil && cli.Stdin(cmd) == nil && cmd.Parent().Name() == "tenant" {
+			err = cli.Advise(err, "a tenant that logs in with the files of `coordd credentials` needs --no-password")
 		}
 	}
 	return name, password, err
@@ -203,10 +200,10 @@ func newUserDelete(s *settings) *cobra.Command {
 		Use:     "delete <name>",
 		Short:   "Delete a user",
 		Example: "  coordd user delete alice",
-		Args:    cliargs.Arguments(1, 1, "a name"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
+		Args:    cli.Arguments(1, 1, "a name"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (cli.View, error) {
 			r, err := c.Users().Delete(ctx, args[0])
-			return output.Done(r, "User %s deleted", args[0]), err
+			return cli.DoneView(r, "User %s deleted", args[0]), err
 		}),
 	}
 }
@@ -217,17 +214,17 @@ func newUserGet(s *settings) *cobra.Command {
 		Use:     "get <name>",
 		Short:   "Print the roles of a user",
 		Example: "  coordd user get alice --detail",
-		Args:    cliargs.Arguments(1, 1, "a name"),
+		Args:    cli.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if detail && s.Format != "simple" {
-				return exit.Errorf(exit.Arguments, "--detail needs -w simple")
+				return cli.Errorf(cli.ExitArguments, "--detail needs -w simple")
 			}
-			return s.runSeries(cmd, func(calls *calls, c *client.Client, p *output.Printer) error {
+			return s.runSeries(cmd, func(calls *calls, c *client.Client, p *cli.Printer) error {
 				r, err := c.Users().Get(calls.next(), args[0])
 				if err != nil {
 					return err
 				}
-				v := output.Done(r, "User: %s\n%s", args[0], strings.Join(append([]string{"Roles:"}, r.Roles...), " "))
+				v := cli.DoneView(r, "User: %s\n%s", args[0], strings.Join(append([]string{"Roles:"}, r.Roles...), " "))
 				if detail {
 					if v.Simple, err = userDetails(calls, c, args[0], r.Roles); err != nil {
 						return err
@@ -243,8 +240,8 @@ func newUserGet(s *settings) *cobra.Command {
 }
 
 // userDetails reads the roles of a user, and returns the function that prints them.
-func userDetails(calls *calls, c *client.Client, user string, names []string) (func(*output.Lines), error) {
-	native := !cliargs.IsEtcdctl(calls.cmd)
+func userDetails(calls *calls, c *client.Client, user string, names []string) (func(*cli.Lines), error) {
+	native := !cli.IsEtcdctl(calls.cmd)
 	read := func(ctx context.Context, name string) (*rpcpb.AuthRoleGetResponse, error) {
 		role, err := c.Users().Role(ctx, name)
 		if native && name == root && errors.Is(err, errs.ErrRoleNotFound) { // it works without being added
@@ -261,7 +258,7 @@ func userDetails(calls *calls, c *client.Client, user string, names []string) (f
 		return nil, err
 	}
 	issued, err := hasCredentials(calls.next(), c, user)
-	return func(w *output.Lines) {
+	return func(w *cli.Lines) {
 		w.Line("User: %s", user)
 		if issued && native {
 			w.Line("Credentials: issued")
@@ -289,8 +286,8 @@ func newUserList(s *settings) *cobra.Command {
 		Use:     "list",
 		Short:   "List the users",
 		Example: "  coordd user list",
-		Args:    cliargs.Arguments(0, 0, "no arguments"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (output.View, error) {
+		Args:    cli.Arguments(0, 0, "no arguments"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, _ []string) (cli.View, error) {
 			r, err := c.Users().List(ctx)
 			return names(r, r.GetUsers()), err
 		}),
@@ -305,15 +302,15 @@ func newUserPassword(s *settings) *cobra.Command {
 		Long: "Changes the password of a user. It is read from the terminal or from the standard input. The user has to log in again.\n" +
 			"A user who was created without a password, such as one of `coordd credentials`, cannot get one.",
 		Example: "  coordd user passwd alice",
-		Args:    cliargs.Arguments(1, 1, "a name"),
+		Args:    cli.Arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			password, err := terminal.AskNewPassword(cmd, args[0], interactive)
+			password, err := cli.AskNewPassword(cmd, args[0], interactive)
 			if err != nil {
 				return err
 			}
-			return s.call(cmd, func(ctx context.Context, c *client.Client) (output.View, error) {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (cli.View, error) {
 				r, err := s.setPassword(ctx, cmd, c, args[0], password)
-				return output.Done(r, "Password updated"), err
+				return cli.DoneView(r, "Password updated"), err
 			})
 		},
 	}
@@ -326,10 +323,10 @@ func newUserGrantRole(s *settings) *cobra.Command {
 		Use:     "grant-role <name> <role>",
 		Short:   "Give a role to a user",
 		Example: "  coordd user grant-role alice readers",
-		Args:    cliargs.Arguments(2, 2, "the name of a user and a role"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
+		Args:    cli.Arguments(2, 2, "the name of a user and a role"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (cli.View, error) {
 			r, err := c.Users().GrantRole(ctx, args[0], args[1])
-			return output.Done(r, "Role %s is granted to user %s", args[1], args[0]), err
+			return cli.DoneView(r, "Role %s is granted to user %s", args[1], args[0]), err
 		}),
 	}
 }
@@ -339,10 +336,10 @@ func newUserRevokeRole(s *settings) *cobra.Command {
 		Use:     "revoke-role <name> <role>",
 		Short:   "Take a role from a user",
 		Example: "  coordd user revoke-role alice readers",
-		Args:    cliargs.Arguments(2, 2, "the name of a user and a role"),
-		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (output.View, error) {
+		Args:    cli.Arguments(2, 2, "the name of a user and a role"),
+		RunE: s.calling(func(ctx context.Context, c *client.Client, args []string) (cli.View, error) {
 			r, err := c.Users().RevokeRole(ctx, args[0], args[1])
-			return output.Done(r, "Role %s is revoked from user %s", args[1], args[0]), err
+			return cli.DoneView(r, "Role %s is revoked from user %s", args[1], args[0]), err
 		}),
 	}
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // The manual exports the endpoints of all members, while a snapshot comes from one.
 func TestSaveChoosesACurrentMember(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		l.lead("m2")
@@ -25,13 +25,13 @@ func TestSaveChoosesACurrentMember(t *testing.T) {
 		l.want("snapshot save "+file, 0, "member at m2:2379")
 		l.want("snapshot status -w json "+file, 0, `"revision":2`)
 
-		l.want("snapshot save "+file+" --endpoints m1:2379", exit.Failed, "all acknowledged writes", "--allow-stale")
+		l.want("snapshot save "+file+" --endpoints m1:2379", cli.ExitFailed, "all acknowledged writes", "--allow-stale")
 		l.want("snapshot status -w json "+file, 0, `"revision":2`)
 
 		l.stop("m2", "m3")
-		l.want("snapshot save "+file, exit.Failed, "name a single member")
-		l.want("snapshot save "+file+" --allow-stale", exit.Arguments, "give one with --endpoints")
-		l.want("snapshot save "+file+" --endpoints m1:2379 --allow-stale --for-etcd 3.6", exit.Arguments, "convert")
+		l.want("snapshot save "+file, cli.ExitFailed, "name a single member")
+		l.want("snapshot save "+file+" --allow-stale", cli.ExitArguments, "give one with --endpoints")
+		l.want("snapshot save "+file+" --endpoints m1:2379 --allow-stale --for-etcd 3.6", cli.ExitArguments, "convert")
 		l.want("snapshot save "+file+" --endpoints m1:2379 --allow-stale", 0)
 		l.want("snapshot status -w json "+file, 0, `"revision":1`)
 	})

@@ -13,15 +13,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // Status names each endpoint that is no working member. Only one of another cluster changes its exit code.
 func TestStatusWithOtherEndpoints(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.start("other", "other")
 		l.found("m1", "m2", "m3")
@@ -68,7 +68,7 @@ func TestStatusWithOtherEndpoints(t *testing.T) {
 
 // While all members run and one leads, a first start, a rolling restart and a new member cause at most advice.
 func TestRoutineCausesNoFindings(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		withArchive := func(c *embed.Config) { c.Archive.URL = l.path("archive") }
 		watch := func(endpoints string) {
@@ -119,7 +119,7 @@ func TestRoutineCausesNoFindings(t *testing.T) {
 
 // An endpoint that answers without the diagnostics is not down, so its clients are not told to drop it.
 func TestEndpointsWithoutDiagnostics(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		defer l.proxy("app/")()

@@ -7,13 +7,12 @@ import (
 	"io"
 	"strings"
 
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/cmd/coordd/internal/waiting"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // awaitResponse begins a wait for any of the endpoints.
 func awaitResponse(ctx context.Context, endpoints ...string) (end func()) {
-	return waiting.Begin(ctx, "waiting for a response from "+strings.Join(endpoints, ","))
+	return cli.BeginWait(ctx, "waiting for a response from "+strings.Join(endpoints, ","))
 }
 
 // callContext returns a context that ends after --command-timeout. Until it ends, the command waits for a response.
@@ -27,7 +26,7 @@ func (cn *connection) callContext(ctx context.Context) (context.Context, context
 }
 
 // awaitOutput begins a wait for a response, which the first output of p ends. Later delays may be those of a pager.
-func (cn *connection) awaitOutput(ctx context.Context, p *output.Printer) (end func()) {
+func (cn *connection) awaitOutput(ctx context.Context, p *cli.Printer) (end func()) {
 	end = awaitResponse(ctx, cn.endpoints...)
 	p.Out = notifyingWriter{to: p.Out, notify: end}
 	return end

@@ -19,19 +19,15 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/interrupt"
-	"github.com/coordd/coordd/cmd/coordd/internal/ops"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/userfile"
 )
 
 // watchFlags has the flags of watch.
 type watchFlags struct {
 	prefix, prevKV, progress, expired, times bool
 	rev                                      int64
-	since                                    cliargs.TimeFlag
+	since                                    cli.TimeFlag
 }
 
 func (f *watchFlags) register(s *pflag.FlagSet) {
@@ -71,15 +67,15 @@ finds the time in COORDD_WATCH_TIME.`,
 				if err := checkInteractive(cmd, args); err != nil {
 					return err
 				}
-				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
-					return s.watchLines(ctx, c, p, usertext.NewReader(cmd.InOrStdin()))
+				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
+					return s.watchLines(ctx, c, p, userfile.NewTextReader(cmd.InOrStdin()))
 				})
 			}
 			key, opts, command, err := f.parse(s, args, cmd.ArgsLenAtDash())
 			if err != nil {
 				return err
 			}
-			return s.stream(cmd, func(ctx context.Context, c *client.Client, p *output.Printer) error {
+			return s.stream(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				w, err := f.start(ctx, s, c, p, key, opts)
 				if err != nil {
 					return err
@@ -89,7 +85,7 @@ finds the time in COORDD_WATCH_TIME.`,
 		},
 	}
 	f.register(c.Flags())
-	cliargs.RefuseSplitTimes(c, &f.since)
+	cli.RefuseSplitTimes(c, &f.since)
 	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "read commands from the standard input: watch with its arguments, and progress")
 	return c
 }
@@ -97,17 +93,17 @@ finds the time in COORDD_WATCH_TIME.`,
 // checkInteractive returns an error if the command line of watch -i has arguments or flags that belong into its input.
 func checkInteractive(cmd *cobra.Command, args []string) error {
 	const situation = "on the command line with --interactive"
-	if cliargs.IsEtcdctl(cmd) {
+	if cli.IsEtcdctl(cmd) {
 		return nil
 	}
 	if len(args) > 0 {
-		return exit.Errorf(exit.Arguments, "arguments have no effect %s: omit them", situation)
+		return cli.Errorf(cli.ExitArguments, "arguments have no effect %s: omit them", situation)
 	}
 	ofLines := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(watchFlags).register(ofLines)
 	var names []string
 	ofLines.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	return cliargs.RefuseFlags(cmd.Flags(), situation, names...)
+	return cli.RefuseFlags(cmd.Flags(), situation, names...)
 }
 
 // parse returns the key, the options and the command to run for the flags and arguments. The number of
@@ -120,7 +116,7 @@ func (f *watchFlags) parse(s *settings, args []string, dash int) (key string, op
 		args = s.watchKeys()
 	}
 	if len(args) > 2 {
-		return "", nil, nil, exit.Errorf(exit.Arguments, "watch takes a key and optionally the end of a range; write a command after --")
+		return "", nil, nil, cli.Errorf(cli.ExitArguments, "watch takes a key and optionally the end of a range; write a command after --")
 	}
 	key, opts, err = f.options(args)
 	return key, opts, command, err
@@ -141,7 +137,7 @@ func (s *settings) watchKeys() (args []string) {
 
 // options returns the key and the options for the flags and arguments.
 func (f *watchFlags) options(args []string) (string, []client.WatchOption, error) {
-	key, keys, err := ops.Span(args, f.prefix, false)
+	key, keys, err := keySpan(args, f.prefix, false)
 	if err := cmp.Or(err, f.since.Excludes("rev", f.rev)); err != nil {
 		return "", nil, err
 	}
@@ -159,10 +155,10 @@ func (f *watchFlags) options(args []string) (string, []client.WatchOption, error
 }
 
 // start returns a watcher from the revision or the time in the flags.
-func (f *watchFlags) start(ctx context.Context, s *settings, c *client.Client, p *output.Printer, key string, opts []client.WatchOption) (*client.Watcher, error) {
+func (f *watchFlags) start(ctx context.Context, s *settings, c *client.Client, p *cli.Printer, key string, opts []client.WatchOption) (*client.Watcher, error) {
 	if f.times { // so a server without times is refused at once
 		if _, err := s.revisionAt(c)(ctx, time.Now()); errors.Is(err, errs.ErrTimesUnsupported) {
-			return nil, exit.Errorf(exit.Failed, "the cluster records no times, which needs coordd with format level 4: omit --times")
+			return nil, cli.Errorf(cli.ExitFailed, "the cluster records no times, which needs coordd with format level 4: omit --times")
 		}
 	}
 	if err := f.since.Resolve(ctx, s.revisionAt(c), p, &f.rev); err != nil {
@@ -173,14 +169,14 @@ func (f *watchFlags) start(ctx context.Context, s *settings, c *client.Client, p
 
 // follow prints the responses of a watcher until the watcher ends, and runs the command for each
 // event.
-func (f *watchFlags) follow(ctx context.Context, c *client.Client, w *client.Watcher, p *output.Printer, command []string) error {
+func (f *watchFlags) follow(ctx context.Context, c *client.Client, w *client.Watcher, p *cli.Printer, command []string) error {
 	for r, err := range w.All() {
 		if err != nil {
 			if ctx.Err() != nil {
 				return err
 			}
 			p.Note("watch was canceled (%v)", err)
-			return exit.With(exit.Interrupted, &watchEnded{err})
+			return cli.WithExit(cli.ExitInterrupted, &watchEnded{err})
 		}
 		if !f.expired {
 			r = withoutExpired(r)
@@ -229,7 +225,7 @@ func (e *watchEnded) Error() string { return "watch is canceled by the server" }
 func (e *watchEnded) Unwrap() error { return e.why }
 
 // execute runs a command for an event.
-func (f *watchFlags) execute(ctx context.Context, p *output.Printer, command []string, r *client.WatchResponse, e *kvpb.Event, at string) error {
+func (f *watchFlags) execute(ctx context.Context, p *cli.Printer, command []string, r *client.WatchResponse, e *kvpb.Event, at string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Env = append(os.Environ(),
 		fmt.Sprintf("ETCD_WATCH_REVISION=%d", r.Header.GetRevision()),
@@ -243,16 +239,16 @@ func (f *watchFlags) execute(ctx context.Context, p *output.Printer, command []s
 	if f.times {
 		c.Env = append(c.Env, "COORDD_WATCH_TIME="+at)
 	}
-	c.Stdout = interrupt.Unwrap(p.Out)
-	c.Stderr = interrupt.Unwrap(p.ErrOut)
+	c.Stdout = cli.UnwrapWriter(p.Out)
+	c.Stderr = cli.UnwrapWriter(p.ErrOut)
 	if err := c.Run(); err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if ended, ok := errors.AsType[*exec.ExitError](err); ok {
-			return exit.With(ended.ExitCode(), fmt.Errorf("command %q failed for the change of %q at revision %d: %w", command[0], e.Kv.GetKey(), e.Kv.GetModRevision(), err))
+			return cli.WithExit(ended.ExitCode(), fmt.Errorf("command %q failed for the change of %q at revision %d: %w", command[0], e.Kv.GetKey(), e.Kv.GetModRevision(), err))
 		}
-		return exit.Errorf(exit.IO, "cannot run command %q: %w", command[0], err)
+		return cli.Errorf(cli.ExitIO, "cannot run command %q: %w", command[0], err)
 	}
 	return nil
 }
@@ -262,11 +258,11 @@ func timeOf(times []client.ChangeTime, event int) string {
 	if len(times) == 0 {
 		return ""
 	}
-	return output.TimeText(times[event])
+	return cli.TimeText(times[event])
 }
 
 // watchView returns the view of a watch response. It has no times, or one for each event.
-func watchView(r *client.WatchResponse, times ...client.ChangeTime) output.View {
+func watchView(r *client.WatchResponse, times ...client.ChangeTime) cli.View {
 	type form struct {
 		Header          *rpcpb.ResponseHeader
 		Events          []*kvpb.Event
@@ -274,14 +270,14 @@ func watchView(r *client.WatchResponse, times ...client.ChangeTime) output.View 
 		Canceled        bool
 		Created         bool
 		CancelReason    string
-		Times           []output.JSONTime `json:",omitempty"`
+		Times           []cli.JSONTime `json:",omitempty"`
 	}
-	var inJSON []output.JSONTime
+	var inJSON []cli.JSONTime
 	for _, t := range times {
-		inJSON = append(inJSON, output.NewJSONTime(t))
+		inJSON = append(inJSON, cli.NewJSONTime(t))
 	}
-	return output.View{
-		Simple: func(w *output.Lines) {
+	return cli.View{
+		Simple: func(w *cli.Lines) {
 			if r.IsProgress() {
 				w.Line("progress notify: %d", r.Revision)
 			}
@@ -297,7 +293,7 @@ func watchView(r *client.WatchResponse, times ...client.ChangeTime) output.View 
 				w.KV(e.Kv, false)
 			}
 		},
-		Fields: func(w *output.Lines) {
+		Fields: func(w *cli.Lines) {
 			w.Header(r.Header)
 			for i, e := range r.Events {
 				w.Field("Type", e.Type)

@@ -10,15 +10,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/cmd/coordd/internal/cliargs"
-	"github.com/coordd/coordd/cmd/coordd/internal/exit"
-	"github.com/coordd/coordd/cmd/coordd/internal/ops"
-	"github.com/coordd/coordd/cmd/coordd/internal/output"
+	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // watchLines executes the commands in the lines of the input, which start watches and request their
 // progress. It returns an error at the end of the input, as etcdctl does, or when a watch ends.
-func (s *settings) watchLines(ctx context.Context, c *client.Client, p *output.Printer, in io.Reader) error {
+func (s *settings) watchLines(ctx context.Context, c *client.Client, p *cli.Printer, in io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lines, failed := make(chan string), make(chan error)
@@ -38,7 +35,7 @@ func (s *settings) watchLines(ctx context.Context, c *client.Client, p *output.P
 			}
 		}
 		err := cmp.Or(scanner.Err(), io.EOF)
-		report(exit.Errorf(exit.Input, "error reading watch request line: %w", err))
+		report(cli.Errorf(cli.ExitInput, "error reading watch request line: %w", err))
 	}()
 	var watchers []*client.Watcher
 	for {
@@ -48,7 +45,7 @@ func (s *settings) watchLines(ctx context.Context, c *client.Client, p *output.P
 		case <-ctx.Done():
 			return ctx.Err()
 		case line := <-lines:
-			words, err := ops.SplitWords(line)
+			words, err := splitWords(line)
 			switch {
 			case err == nil && len(words) == 0:
 			case err == nil && words[0] == "progress":
@@ -57,7 +54,7 @@ func (s *settings) watchLines(ctx context.Context, c *client.Client, p *output.P
 				}
 			case err == nil && words[0] == "watch":
 				w, follow, err := s.watchLine(ctx, c, p, words[1:])
-				if errors.As(err, new(*exit.Error)) {
+				if errors.As(err, new(*cli.Error)) {
 					return err
 				}
 				if err != nil {
@@ -77,14 +74,14 @@ func (s *settings) watchLines(ctx context.Context, c *client.Client, p *output.P
 
 // watchLine starts a watch with the arguments in a line. The returned function prints its changes
 // until it ends.
-func (s *settings) watchLine(ctx context.Context, c *client.Client, p *output.Printer, words []string) (*client.Watcher, func() error, error) {
+func (s *settings) watchLine(ctx context.Context, c *client.Client, p *cli.Printer, words []string) (*client.Watcher, func() error, error) {
 	var f watchFlags
 	flags := pflag.NewFlagSet("watch", pflag.ContinueOnError)
 	flags.Usage = func() {}
 	f.register(flags)
-	cliargs.ReadNumbers(flags)
+	cli.ReadNumbers(flags)
 	if err := flags.Parse(words); err != nil {
-		return nil, nil, exit.With(exit.Arguments, cliargs.AdviseFlag(flags, "watch", err))
+		return nil, nil, cli.WithExit(cli.ExitArguments, cli.AdviseFlag(flags, "watch", err))
 	}
 	if flags.NArg() == 0 && len(s.watchKeys()) == 0 {
 		return nil, nil, errors.New("the key is missing")

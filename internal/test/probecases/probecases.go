@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/base/advice"
-	"github.com/coordd/coordd/internal/base/errcode"
-	"github.com/coordd/coordd/internal/base/errtext"
-	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/protocol/errcode"
+	"github.com/coordd/coordd/protocol/errtext"
 )
 
 // These describe the cluster of the member that asks, and the address at which it asks.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // maxLag is the longest delay of a batch. It is far below the timeouts of members.
@@ -23,7 +23,7 @@ func Lag(t testing.TB) func() {
 		return nil
 	}
 	var mu sync.Mutex // guards random
-	random := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	random := rand.New(rand.NewPCG(testenv.SeedOr(t, 0), 0))
 	return func() {
 		mu.Lock()
 		delay := time.Duration(random.Int64N(int64(2*maxLag))) - maxLag

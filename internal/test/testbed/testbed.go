@@ -27,9 +27,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/base/memnet"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/pkg/transport"
 )
 
 // firstPort is the port of the first address of each host in memory.
@@ -42,8 +42,8 @@ type Dial = func(ctx context.Context, address string) (net.Conn, error)
 // call Add and Listen.
 type Bed struct {
 	t         testing.TB
-	memory    *memnet.Network // nil on loopback
-	listeners []net.Listener  // belongs to the goroutine of the test
+	memory    *transport.MemoryNetwork // nil on loopback
+	listeners []net.Listener           // belongs to the goroutine of the test
 
 	mu    sync.Mutex
 	hosts map[string]string // by address
@@ -70,7 +70,7 @@ func New(t testing.TB) *Bed {
 func InMemory(t testing.TB) *Bed {
 	b := &Bed{
 		t:      t,
-		memory: new(memnet.Network),
+		memory: new(transport.MemoryNetwork),
 		hosts:  map[string]string{},
 		cut:    map[string]bool{},
 		conns:  map[*conn]bool{},

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // inBothTimes runs a test with sockets, and in memory.
@@ -133,7 +133,7 @@ func TestLagFollowsSeed(t *testing.T) {
 		t.Error("members lag in real time")
 	}
 	delays := func(seed string) (all []time.Duration) {
-		t.Setenv(testseed.Env, seed)
+		t.Setenv(testenv.SeedEnv, seed)
 		synctest.Test(t, func(t *testing.T) {
 			lag := Lag(t)
 			for range 100 {

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Check fails the test if the data directory or that of the WAL has a file that the table lacks.
@@ -33,7 +33,7 @@ func checkFolder(t testing.TB, dir string, in layout.Folder) {
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		if !listed(in, e.Name()) {
-			t.Errorf("the table in internal/disk/layout lacks %s: add a row", path)
+			t.Errorf("the table in datadir/layout lacks %s: add a row", path)
 		} else if inner, ok := folder(in, e.Name()); ok && e.IsDir() {
 			checkFolder(t, path, inner)
 		}
@@ -47,7 +47,7 @@ func listed(in layout.Folder, name string) bool {
 	}
 	fate := func(name string) layout.Fate { return layout.AutoRejoin.Fate(in, name) }
 	return fate(name) != layout.Unlisted ||
-		fate(strings.TrimSuffix(name, statefile.TempSuffix)) != layout.Unlisted ||
+		fate(strings.TrimSuffix(name, vfs.StateTempSuffix)) != layout.Unlisted ||
 		fate(strings.TrimSuffix(name, layout.DamagedSuffix)) == layout.SetAside
 }
 

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/bench/embedded/probe"
 )
 
 // Of the three measurements, only the number of goroutines does not depend on the machine.
 func TestOneRound(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	const maxGoroutines = 70
 	results, err := run(t.Context(), options{
 		rounds:  1,

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testlong"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -55,7 +55,7 @@ func TestEntriesAndCalls(t *testing.T) {
 }
 
 func TestTable(t *testing.T) {
-	testlong.Skip(t)
+	testenv.SkipLong(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("the benchmark reads CPU times from /proc")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // pause is the time without a call after which an operation has had all its effects.
@@ -117,7 +117,7 @@ func (t *trial) each(n, goroutines int, f func(i int)) {
 func (t *trial) settle(quiet time.Duration) {
 	for before := int64(-1); before != t.calls.Load(); {
 		before = t.calls.Load()
-		t.check(backoff.Sleep(t.ctx, quiet))
+		t.check(clock.Sleep(t.ctx, quiet))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/conformance/target"
 
 	"go.etcd.io/bbolt"
@@ -136,7 +136,7 @@ func TestSnapshotFromFollower(t *testing.T) {
 func withEachTool(t *testing.T, test func(t *testing.T, tool string, keeps bool)) {
 	t.Run("own", func(t *testing.T) { test(t, target.Etcdutl(t), target.IsEtcd()) })
 	if !target.IsEtcd() {
-		t.Run("etcd", func(t *testing.T) { test(t, testprog.Etcd(t, "3.7", "etcdutl"), true) })
+		t.Run("etcd", func(t *testing.T) { test(t, testenv.Etcd(t, "3.7", "etcdutl"), true) })
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -34,7 +34,7 @@ func SkipEtcd(t testing.TB, reason string) {
 func server(t testing.TB) string {
 	t.Helper()
 	if IsEtcd() {
-		return testprog.Etcd(t, os.Getenv(etcdVariable), "etcd")
+		return testenv.Etcd(t, os.Getenv(etcdVariable), "etcd")
 	}
 	return cluster.Program(t)
 }
@@ -44,7 +44,7 @@ func server(t testing.TB) string {
 func Etcdutl(t testing.TB) string {
 	t.Helper()
 	if IsEtcd() {
-		return testprog.Etcd(t, os.Getenv(etcdVariable), "etcdutl")
+		return testenv.Etcd(t, os.Getenv(etcdVariable), "etcdutl")
 	}
 	link := filepath.Join(t.TempDir(), "etcdutl")
 	Must(t, os.Symlink(server(t), link))

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // Service has the settings of a service that tests use.
@@ -30,7 +30,7 @@ type Service struct {
 func Read(t *testing.T, dir string) (map[string]Service, error) {
 	t.Helper()
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), testprog.Compose(t), "config", "--format=json")
+	cmd := exec.CommandContext(t.Context(), testenv.Compose(t), "config", "--format=json")
 	cmd.Dir = dir
 	cmd.Env = []string{"HOME=" + t.TempDir()}
 	cmd.Stderr = &stderr

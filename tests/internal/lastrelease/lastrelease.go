@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // Commit is the commit of the last release.
@@ -18,7 +18,7 @@ func Source(t *testing.T) string {
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "bash", "-eo", "pipefail", "-c", script, "bash", Commit, dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		testprog.Missing(t, "the test needs tar, git and a clone with commit %s (git fetch --unshallow): %v: %s",
+		testenv.Missing(t, "the test needs tar, git and a clone with commit %s (git fetch --unshallow): %v: %s",
 			Commit, err, out)
 	}
 	return dir

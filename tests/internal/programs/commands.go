@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // command is a command of the CLI that prints one line when it holds a claim. It opens no second session, but exits,
@@ -78,7 +78,7 @@ func (c command) run(ctx context.Context, p *program) error {
 		<-running.Done()
 	}()
 	if readErr != nil { // it has lost its session while it waited, or could not open one
-		return backoff.Sleep(ctx, pace)
+		return clock.Sleep(ctx, pace)
 	}
 	key, token, err := c.parse(line)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	etcdconcurrency "go.etcd.io/etcd/client/v3/concurrency"
 
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // etcdHold is a lock or a leadership of etcd's package.
@@ -30,7 +30,7 @@ func (s *Scenario) eachEtcdSession(ctx context.Context, again func() bool, f fun
 			f(session)
 			_ = session.Close() // the lease may be gone
 		}
-		_ = backoff.Sleep(ctx, pace) // again checks ctx
+		_ = clock.Sleep(ctx, pace) // again checks ctx
 	}
 }
 
@@ -43,7 +43,7 @@ func inEtcdSessions(acquire etcdAcquirer) func(context.Context, *program) error 
 				if errors.Is(err, rpctypes.ErrLeaseNotFound) || errors.Is(err, etcdconcurrency.ErrSessionExpired) {
 					return
 				}
-				_ = backoff.Sleep(ctx, pace) // the loop checks ctx
+				_ = clock.Sleep(ctx, pace) // the loop checks ctx
 			}
 		})
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // kind is a way to hold a claim.
@@ -63,7 +63,7 @@ func inSessions(newLocker func(*concurrency.Session, string) locker) func(contex
 				}
 				_ = s.Close() // otherwise the lease expires
 			}
-			_ = backoff.Sleep(ctx, pace) // the loop checks ctx
+			_ = clock.Sleep(ctx, pace) // the loop checks ctx
 		}
 		return nil
 	}

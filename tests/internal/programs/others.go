@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/client/leasing"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 // part is a group of programs. Each method returns when its step has had its effect.
@@ -53,7 +53,7 @@ func (shards) serve(t *testing.T, s *Scenario, instance string) {
 			}
 			for held.Err() == nil {
 				s.write(tenure)
-				_ = backoff.Sleep(held, pace) // the loop checks held
+				_ = clock.Sleep(held, pace) // the loop checks held
 			}
 			return nil
 		}, s.withTTL())

@@ -7,7 +7,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/pkg/clock"
 )
 
 const (
@@ -84,7 +84,7 @@ func (s *Scenario) write(t *tenure) bool {
 
 // retry calls f until it succeeds or ctx ends.
 func retry(ctx context.Context, f func() error) {
-	for f() != nil && backoff.Sleep(ctx, pace) == nil {
+	for f() != nil && clock.Sleep(ctx, pace) == nil {
 	}
 }
 

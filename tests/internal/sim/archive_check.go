@@ -13,8 +13,8 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/backup/archive"
-	replayer "github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/archive"
+	replayer "github.com/coordd/coordd/archive/replay"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server"

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 )
 
 var errBucket = errors.New("sim: the bucket fails")

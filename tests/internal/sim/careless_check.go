@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/internal/backup/archive"
-	replayer "github.com/coordd/coordd/internal/backup/replay"
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/archive"
+	replayer "github.com/coordd/coordd/archive/replay"
+	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/server"
 )
 

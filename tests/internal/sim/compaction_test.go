@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/server/retention"
+	"github.com/coordd/coordd/server/space"
 )
 
 // Automatic compaction continues although the leader changes more often than the history is
@@ -17,7 +17,7 @@ func TestAutoCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keep = 10 * time.Second
 		s := newShape(rand.New(rand.NewPCG(1, 1)), 3)
-		s.autoCompaction = retention.Policy{Period: keep}
+		s.autoCompaction = space.Retention{Period: keep}
 		c, err := newCluster(1, s, dir)
 		if err != nil {
 			t.Fatal(err)

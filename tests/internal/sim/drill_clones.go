@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	decision "github.com/coordd/coordd/internal/forming/splitbrain"
+	decision "github.com/coordd/coordd/cluster/splitbrain"
 	"github.com/coordd/coordd/server"
 )
 

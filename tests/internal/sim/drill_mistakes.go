@@ -10,10 +10,10 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/forming/rebuild"
 	"github.com/coordd/coordd/internal/test/probecases"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/recovery/rebuild"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/snapshot"
 )

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/test/simfs"
-	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -59,7 +59,7 @@ func TestDamagedWAL(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		seed := testseed.Or(t, 0)
+		seed := testenv.SeedOr(t, 0)
 		rng := rand.New(rand.NewPCG(seed, 0))
 		refused := 0
 		for range 300 {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	asking "github.com/coordd/coordd/internal/forming/ask"
+	asking "github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/peer"
 )
 

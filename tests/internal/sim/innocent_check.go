@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/doctor"
 )
 
 // check checks that each member of each running installation serves, and that no safeguard has anything to report.

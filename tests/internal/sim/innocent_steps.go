@@ -10,8 +10,8 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/snapshot"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/lockpb"
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/server/lock"
 )
 

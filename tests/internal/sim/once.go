@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	once "github.com/coordd/coordd/internal/tables/outcome"
+	once "github.com/coordd/coordd/apply/outcome"
 	members "github.com/coordd/coordd/member"
 )
 

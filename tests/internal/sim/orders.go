@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	disklayout "github.com/coordd/coordd/internal/disk/layout"
-	"github.com/coordd/coordd/internal/forming/order"
+	disklayout "github.com/coordd/coordd/datadir/layout"
+	"github.com/coordd/coordd/recovery/order"
 	"github.com/coordd/coordd/server"
 )
 

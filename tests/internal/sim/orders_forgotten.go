@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/coordd/coordd/internal/forming/order"
+	"github.com/coordd/coordd/recovery/order"
 	"github.com/coordd/coordd/server"
 )
 

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	asking "github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/order"
-	"github.com/coordd/coordd/internal/forming/rebuild"
+	asking "github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/recovery/order"
+	"github.com/coordd/coordd/recovery/rebuild"
 	"github.com/coordd/coordd/server"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/server/retention"
+	"github.com/coordd/coordd/server/space"
 )
 
 // Kind is a kind of fault.
@@ -106,7 +106,7 @@ type shape struct {
 	leaseTTL     [2]int // the shortest and longest TTL that clients request, in seconds
 	// policy of automatic compaction. It is zero in the runs of seeds, because the watchers must
 	// receive all events even if they are held up for long.
-	autoCompaction retention.Policy
+	autoCompaction space.Retention
 	priorities     bool // the voters have different priorities
 	forms          bool // the members find each other by --join, see formed
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/forming/splitbrain"
+	"github.com/coordd/coordd/cluster/splitbrain"
 )
 
 // cloner is an operator who starts clones. No disk is lost, so only the command overrule may cost a write.

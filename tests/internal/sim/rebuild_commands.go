@@ -11,10 +11,10 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/coordd/coordd/archive"
+	asking "github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/backup/archive"
-	asking "github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/recovery/rebuild"
 )
 
 // rebuildFlags is a command line of rebuild.

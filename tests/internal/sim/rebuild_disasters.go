@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/disk/walrest"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -286,7 +285,7 @@ func (u *rebuilder) damageOldRecords(group []*station) bool {
 		u.timeline.add(s.name, "damage in the first record of the WAL")
 		at, err := backend.PositionOf(s.disk.Data())
 		u.must(err)
-		var damaged *walrest.Error[*wal.Recovered]
+		var damaged *wal.RestError[*wal.Recovered]
 		if _, err := wal.Read(vfs.OS(), s.disk.WALDir()); !errors.As(err, &damaged) {
 			return false
 		}

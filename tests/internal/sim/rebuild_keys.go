@@ -16,8 +16,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/backup/archive"
-	replayer "github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/archive"
+	replayer "github.com/coordd/coordd/archive/replay"
 )
 
 // keySet is a set of writes of a drill, by their keys.

@@ -5,8 +5,8 @@ package sim
 import (
 	"slices"
 
-	"github.com/coordd/coordd/internal/backup/archive"
-	"github.com/coordd/coordd/internal/forming/rebuild"
+	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/recovery/rebuild"
 )
 
 // maxRefusals is the number of refusals after which an operator gives up.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
+	asking "github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/datadir"
-	disklayout "github.com/coordd/coordd/internal/disk/layout"
-	asking "github.com/coordd/coordd/internal/forming/ask"
-	"github.com/coordd/coordd/internal/forming/rebuild"
+	disklayout "github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/recovery/rebuild"
 	"github.com/coordd/coordd/server"
 )
 

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/server"
 )
 

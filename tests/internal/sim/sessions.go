@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/archive"
 	members "github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server"
 )

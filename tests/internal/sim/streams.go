@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	asking "github.com/coordd/coordd/internal/forming/ask"
+	asking "github.com/coordd/coordd/cluster/ask"
 	"github.com/coordd/coordd/peer"
 )
 

@@ -1,6 +1,6 @@
 """Jobs that run once per period, together with Go programs and "coordd lock --once-per".
 
-The Go package internal/services/period defines the rule, the keys and the record. This module has the part for callers
+The Go package protocol/period defines the rule, the keys and the record. This module has the part for callers
 that do not loop. The holder of the job's lock reads the record, and writes it before and after its run.
 """
 

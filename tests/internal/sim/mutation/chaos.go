@@ -9,7 +9,7 @@ func ChaosMutations() map[string]Mutation {
 			"	if t.Rev()%50 == 0 {\n		t.End()\n		resp := &rpcpb.PutResponse{Header: &rpcpb.ResponseHeader{}}\n" +
 				"		return Result{Response: resp, made: resp}\n	}\n" +
 				"	if !c.Wanted && !r.GetIgnoreValue() && !r.GetIgnoreLease() {"},
-		"watch": {"drop-the-event-of-an-update", "server/internal/request/applyloop/loop.go",
+		"watch": {"drop-the-event-of-an-update", "server/applyloop/loop.go",
 			"		l.o.Meter.Delivered(l.o.Hub.Publish(rev, events))\n",
 			"		if rev%20 == 0 && len(events) > 0 && events[0].Version > 1 {\n			events = events[1:]\n		}\n" +
 				"		l.o.Meter.Delivered(l.o.Hub.Publish(rev, events))\n"},

@@ -5,7 +5,7 @@ import "slices"
 // drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, with a sick
 // member, or in a quick election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
-	const decide, conflicts, copies = "internal/forming/splitbrain/decide.go", "internal/forming/splitbrain/conflicts.go", "internal/forming/splitbrain/copies.go"
+	const decide, conflicts, copies = "cluster/splitbrain/decide.go", "cluster/splitbrain/conflicts.go", "cluster/splitbrain/copies.go"
 	return append([]Mutation{
 		{"drill-apply-a-change-over-a-newer-snapshot", "raftnode/loop.go",
 			"	if n.overtaken(now) {\n",
@@ -31,7 +31,7 @@ func drillMutations() []Mutation {
 		{"drill-clone-forgets-a-silent-original", copies,
 			"	if f.copyOf != \"\" && !(",
 			"	if f.copyOf != \"\" && f.presumed && !("},
-		{"drill-clone-forgets-at-a-restart", "internal/forming/splitbrain/record.go",
+		{"drill-clone-forgets-at-a-restart", "cluster/splitbrain/record.go",
 			"`json:\"original,omitempty\"`",
 			"`json:\"-\"`"},
 		{"drill-clone-trusts-its-own-list", copies,
@@ -43,7 +43,7 @@ func drillMutations() []Mutation {
 		{"drill-clone-unknown-to-its-original", copies,
 			"	if r.CallerId == 0 {\n",
 			"	if r.CallerId != 0 {\n"},
-		{"drill-replace-the-only-copy", "internal/forming/lineage/spans.go",
+		{"drill-replace-the-only-copy", "cluster/lineage/spans.go",
 			"	case s.Term < o.Term:\n",
 			"	case s.Term != 0:\n		return false\n	case s.Term < o.Term:\n"},
 		{"drill-failover-revoke-at-once", "server/lessor/leadership.go",
@@ -55,9 +55,9 @@ func drillMutations() []Mutation {
 		{"drill-failover-without-extension", "server/lessor/expire.go",
 			"Leases(), l.leading.lapse)",
 			"Leases(), 0)"},
-		{"drill-failover-below-the-level", "server/internal/cluster/admission/failover.go",
-			"< formatlevel.QuickFailover",
-			"< formatlevel.QuickFailover-1"},
+		{"drill-failover-below-the-level", "server/admission/failover.go",
+			"< member.QuickFailoverLevel",
+			"< member.QuickFailoverLevel-1"},
 		{"drill-failover-without-pre-vote", "raftnode/vacancy.go",
 			"			n.campaign()\n",
 			"			_ = n.rn.Step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()})\n"},
@@ -67,7 +67,7 @@ func drillMutations() []Mutation {
 		{"drill-failover-read-shortcut-with-five-voters", "raftnode/loop.go",
 			"len(cs.GetVoters()) <= 3 &&",
 			"len(cs.GetVoters()) <= 5 &&"},
-		{"drill-failover-campaign-once", "server/internal/cluster/admission/failover.go",
+		{"drill-failover-campaign-once", "server/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
 	}, slices.Concat(holdMutations(), archiveMutations(), latecomerMutations(), innocentMutations(), sessionMutations(), sickMutations())...)

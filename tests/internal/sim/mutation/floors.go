@@ -2,7 +2,7 @@ package mutation
 
 // floorMutations returns bugs by which the end of a quarantine gives up committed entries.
 func floorMutations() []Mutation {
-	const detector = "internal/forming/splitbrain/detector.go"
+	const detector = "cluster/splitbrain/detector.go"
 	return []Mutation{
 		{"floor-ends-with-the-rival", detector,
 			"		det.rec.forgetConflict(f)\n",

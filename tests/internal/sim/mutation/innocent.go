@@ -2,7 +2,7 @@ package mutation
 
 // innocentMutations returns bugs by which a safeguard fires at a correct operation. The drills must find each of them.
 func innocentMutations() []Mutation {
-	const claims = "internal/forming/splitbrain/claims.go"
+	const claims = "cluster/splitbrain/claims.go"
 	return []Mutation{
 		{"drill-innocent-rival-at-any-former-address", claims,
 			"|| f.sharesPast(a)",

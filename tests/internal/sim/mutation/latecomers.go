@@ -2,9 +2,9 @@ package mutation
 
 // latecomerMutations returns bugs that show when old disks return after a restore. The drills must find each of them.
 func latecomerMutations() []Mutation {
-	const conflicts, noted = "internal/forming/splitbrain/conflicts.go", "internal/forming/splitbrain/successors.go"
-	const watch, notes = "server/internal/archiver/successors.go", "internal/backup/archive/successors.go"
-	const descent = "internal/backup/archive/descent.go"
+	const conflicts, noted = "cluster/splitbrain/conflicts.go", "cluster/splitbrain/successors.go"
+	const watch, notes = "server/backup/archiver_successors.go", "archive/successors.go"
+	const descent = "archive/descent.go"
 	return []Mutation{
 		{"drill-late-ignore-the-note", conflicts,
 			"c.them.Noted && c.starting() && !c.outlived()",
@@ -18,15 +18,15 @@ func latecomerMutations() []Mutation {
 		{"drill-late-ignore-outliving", conflicts,
 			"	return s.Outlived\n",
 			"	return s.Outlived && c.empty\n"},
-		{"drill-late-ignore-join", "server/internal/cluster/admission/ask.go",
+		{"drill-late-ignore-join", "server/admission/ask.go",
 			"Joined: true",
 			"Joined: false"},
 		{"drill-late-wait-without-a-limit", noted,
 			"rest := archiveWait - ",
 			"rest := 1000*archiveWait - "},
 		{"drill-late-wait-twice-as-long", noted,
-			"time.Now(), rest, nettimeout.AnyName",
-			"time.Now(), 2*rest, nettimeout.AnyName"},
+			"time.Now(), rest, dial.AnyName",
+			"time.Now(), 2*rest, dial.AnyName"},
 		{"drill-late-start-before-the-listing", noted,
 			"rest <= 0",
 			"rest <= archiveWait"},
@@ -36,7 +36,7 @@ func latecomerMutations() []Mutation {
 		{"drill-late-know-only-the-next-generation", notes,
 			"cmp.Or(before.other, parent)",
 			"cmp.Or(parent, before.other)"},
-		{"drill-late-overlook-that-a-later-generation-serves", "internal/forming/splitbrain/round.go",
+		{"drill-late-overlook-that-a-later-generation-serves", "cluster/splitbrain/round.go",
 			"f.claimsOurPlace(f.withLineage(a), id)",
 			"f.claimsOurPlace(a, id)"},
 		{"drill-late-take-any-entry-for-a-write", descent,

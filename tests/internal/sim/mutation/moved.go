@@ -2,7 +2,7 @@ package mutation
 
 // movedMutations returns bugs by which a clone takes part in its original's place, or the reverse.
 func movedMutations() []Mutation {
-	const dir = "internal/forming/splitbrain/"
+	const dir = "cluster/splitbrain/"
 	return []Mutation{
 		{"moved-member-hears-everybody", dir + "gate.go",
 			"msgs = slices.DeleteFunc(msgs, det.outdated)",

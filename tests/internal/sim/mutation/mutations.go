@@ -34,13 +34,13 @@ func storageMutations() []Mutation {
 		{"forget-the-vote", "raftnode/loop.go",
 			"Vote: &l.vote, Commit: &l.commit}",
 			"Commit: &l.commit}"},
-		{"take-part-without-asking", "server/internal/cluster/admission/controller.go",
+		{"take-part-without-asking", "server/admission/controller.go",
 			"Fresh:           ac.fresh,",
 			"Fresh: ac.fresh && ac.o.Store.OwnID,"},
 		{"apply-twice-after-restart", "mvcc/backend/committer.go",
 			"binary.BigEndian.AppendUint64(nil, pos.Index)",
 			"binary.BigEndian.AppendUint64(nil, max(pos.Index, 3)-1)"},
-		{"drop-log-that-the-file-lacks", "server/internal/request/applyloop/release.go",
+		{"drop-log-that-the-file-lacks", "server/applyloop/release.go",
 			"	durable := m.Backend.Position().Index\n",
 			"	durable := m.Position().Index\n"},
 		{"position-ahead-of-the-file", "mvcc/backend/committer.go",
@@ -49,7 +49,7 @@ func storageMutations() []Mutation {
 		{"snapshot-newer-than-its-file", "server/snapshot.go",
 			"	at, err := positionSnapshot(file.Position())\n",
 			"	newer := file.Position()\n	newer.Index += 3\n	at, err := positionSnapshot(newer)\n"},
-		{"swap-an-old-copy-over-a-snapshot", "server/internal/request/applyloop/install.go",
+		{"swap-an-old-copy-over-a-snapshot", "server/applyloop/install.go",
 			"	old.Backend.StopDefragment() // or it might replace the new file by the old data\n",
 			""},
 		{"defragment-without-the-last-batch", "mvcc/backend/defrag.go",
@@ -76,19 +76,19 @@ func storageMutations() []Mutation {
 // serviceMutations returns bugs in reads, writes and watches.
 func serviceMutations() []Mutation {
 	return []Mutation{
-		{"read-without-read-index", "server/internal/request/readindex/readindex.go",
+		{"read-without-read-index", "server/request/readindex.go",
 			"	round := r.rounds.join()\n",
 			"	round := &readRound{done: make(chan struct{})}\n	close(round.done)\n"},
-		{"read-before-the-index-is-applied", "server/internal/request/readindex/readindex.go",
+		{"read-before-the-index-is-applied", "server/request/readindex.go",
 			"	case <-r.o.Applied.Wait(index):\n",
 			"	case <-r.o.Applied.Wait(min(index, 1)):\n"},
-		{"answer-before-it-can-be-read", "server/internal/request/applyloop/loop.go",
+		{"answer-before-it-can-be-read", "server/applyloop/loop.go",
 			"	rev, events := m.Publish()\n	l.publishTrust()\n",
 			"	for _, a := range answers {\n		l.o.Waits.Trigger(a.id, a.result)\n	}\n	answers = answers[:0]\n	time.Sleep(time.Millisecond)\n	rev, events := m.Publish()\n	l.publishTrust()\n"},
-		{"lose-the-last-answer", "server/internal/request/applyloop/loop.go",
+		{"lose-the-last-answer", "server/applyloop/loop.go",
 			"	for _, a := range answers {\n		l.o.Waits.Trigger(a.id, a.result)\n	}\n",
 			"	for i, a := range answers {\n		if i == 0 || i < len(answers)-1 {\n			l.o.Waits.Trigger(a.id, a.result)\n		}\n	}\n"},
-		{"refuse-what-was-proposed", "server/internal/request/proposal/proposer.go",
+		{"refuse-what-was-proposed", "server/request/proposer.go",
 			"		w.cancel()\n		return err\n	}\n",
 			"		w.cancel()\n		return err\n	}\n	if st := w.Raft.Status(); st.Commit > st.Applied {\n		w.cancel()\n		return errs.ErrTooManyRequests\n	}\n"},
 		{"repeat-too-early", "server/raft.go",
@@ -211,22 +211,22 @@ func memberMutations() []Mutation {
 		{"promote-before-catching-up", "server/members.go",
 			"	return p.State == tracker.StateReplicate && p.Match+readyLag >= commit\n",
 			"	return p.Match <= commit\n"},
-		{"send-a-snapshot-without-the-new-member", "server/internal/request/applyloop/install.go",
+		{"send-a-snapshot-without-the-new-member", "server/applyloop/install.go",
 			"slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))",
 			"slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b))) || len(a) < len(b)"},
-		{"forget-the-vote-of-a-lost-founder", "server/founding/bond.go",
+		{"forget-the-vote-of-a-lost-founder", "cluster/founding/bond.go",
 			"		if x.vote == voteNone { // the proposer has not voted, and cannot any more\n			x.vote = voteVoid\n		}\n",
 			"		x.vote = voteVoid\n"},
-		{"found-a-cluster-before-all-have-accepted", "server/founding/bond.go",
+		{"found-a-cluster-before-all-have-accepted", "cluster/founding/bond.go",
 			"len(f.accepted) < len(members)-1:",
 			"len(f.accepted) < len(members)-2:"},
-		{"found-with-a-state-that-is-not-durable", "internal/disk/statefile/statefile.go",
+		{"found-with-a-state-that-is-not-durable", "pkg/vfs/statefile.go",
 			"	_, err = f.WriteSync(data, 0)\n",
 			"	_, err = f.WriteAt(data, 0)\n"},
 		{"mix-clusters-with-the-same-ids", "peer/identity.go",
 			"return a == b || a == 0 || b == 0 }",
 			"return a == b || a != b }"},
-		{"take-a-lagging-list-for-a-removal", "internal/forming/splitbrain/decide.go",
+		{"take-a-lagging-list-for-a-removal", "cluster/splitbrain/decide.go",
 			"case slices.Contains(a.Info.Removed, id):",
 			"case find(a.Info.Members, id) == nil:"},
 	}
@@ -239,7 +239,7 @@ const oldDeadlines = `	e.clear()
 	e.table = t
 	e.inherited = inheritance{since: e.clock(), extend: extend, unread: shards}
 	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
-		wakeup.Send(e.wake)
+		clock.Wake(e.wake)
 	}
 }
 

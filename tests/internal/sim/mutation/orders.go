@@ -1,6 +1,6 @@
 package mutation
 
-const orderedDir = "internal/forming/ordered/"
+const orderedDir = "recovery/ordered/"
 
 // orderMutations returns bugs in a start with an order. The drill of orders must find each of them.
 func orderMutations() []Mutation {

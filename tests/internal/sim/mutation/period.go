@@ -2,8 +2,8 @@ package mutation
 
 // periodMutations returns bugs of jobs that run once per period. The tests of their packages find them.
 func periodMutations() []Mutation {
-	const rule, job, record = "internal/services/period/period.go", "client/concurrency/job.go", "client/concurrency/lastrun.go"
-	const fields, obstacle = "internal/services/period/record.go", "client/concurrency/obstacle.go"
+	const rule, job, record = "protocol/period/period.go", "client/concurrency/job.go", "client/concurrency/lastrun.go"
+	const fields, obstacle = "protocol/period/record.go", "client/concurrency/obstacle.go"
 	return []Mutation{
 		{"period-allow-no-early-caller", rule, "allowed := next.Sub(now), slack", "allowed := next.Sub(now), 0*slack"},
 		{"period-keep-a-rhythm-at-the-edge", rule, "if early > 0 && last.State", "if early > slack && last.State"},

@@ -9,7 +9,7 @@ func quotaMutations() []Mutation {
 		{"quota-keep-compacted-bytes", "apply/tables.go",
 			"compacted: func(rev int64) { m.Quotas.Compacted(rev) },",
 			""},
-		{"quota-drop-writes-during-a-count", "internal/tables/quota/count.go",
+		{"quota-drop-writes-during-a-count", "apply/quota/count.go",
 			"q.base = count.GetBase()",
 			"q.base = min(count.GetBase(), -q.written/2)"},
 		{"quota-count-rows-that-wait-for-removal", "mvcc/versions.go",

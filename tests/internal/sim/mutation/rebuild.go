@@ -1,6 +1,6 @@
 package mutation
 
-const rebuildDir = "internal/forming/rebuild/"
+const rebuildDir = "recovery/rebuild/"
 
 // rebuildMutations returns bugs in the commands rebuild and rejoin. The drill of these commands must find each of them.
 func rebuildMutations() []Mutation {
@@ -89,7 +89,7 @@ func rebuildMutations() []Mutation {
 		{"drill-rebuild-rejoin-promotes-a-replica", rebuildDir + "rejoin.go",
 			" || r.wasReplica(a.cluster)",
 			""},
-		{"drill-rebuild-rejoin-record-is-ignored", "server/internal/cluster/boot/plan.go",
+		{"drill-rebuild-rejoin-record-is-ignored", "server/boot/plan.go",
 			"p.Seed = f.Seed",
 			"p.Seed = f.Seed\n\t\tp.Seed.Rejoin = nil"},
 	}
@@ -99,13 +99,13 @@ func rebuildMutations() []Mutation {
 // another guard stands in there. The tests of their packages find them.
 func rareGuardMutations() []Mutation {
 	return []Mutation{
-		{"copy-conflicts-with-its-source", "internal/forming/splitbrain/claims.go",
+		{"copy-conflicts-with-its-source", "cluster/splitbrain/claims.go",
 			" || lineage.Beside(",
 			" || false && lineage.Beside("},
-		{"copy-names-its-source-as-predecessor", "internal/forming/splitbrain/record.go",
+		{"copy-names-its-source-as-predecessor", "cluster/splitbrain/record.go",
 			"completeSource(r.Predecessor.CopyOf, origin, old, urls)",
 			"completeSource(r.Predecessor.CopyOf, origin, old, urls)\n\t\tr.Predecessor.Origin = origin"},
-		{"replica-resumes-its-calls", "internal/forming/splitbrain/calls.go",
+		{"replica-resumes-its-calls", "cluster/splitbrain/calls.go",
 			"return removeFile(files, dir, layout.Inviting)",
 			"return nil"},
 		{"rebuild-takes-a-lagging-file-for-an-unused-one", rebuildDir + "read.go",
@@ -114,7 +114,7 @@ func rareGuardMutations() []Mutation {
 		{"rebuild-forgets-the-expected-voters", rebuildDir + "former.go",
 			"size = max(size, int(earlier.ExpectedVoters))",
 			"_ = size"},
-		{"copy-writes-to-a-foreign-archive", "internal/backup/archive/copies.go",
+		{"copy-writes-to-a-foreign-archive", "archive/copies.go",
 			"other != origin && !c.replacedBy(other, own)",
 			"other != origin && false"},
 		{"rebuild-keeps-the-result-of-another-file", rebuildDir + "rebuild.go",
@@ -240,16 +240,16 @@ func rareGuardMutations() []Mutation {
 		{"rebuild-rejoin-forgets-the-kept-files", rebuildDir + "rejoin.go",
 			"if ranInIt ||",
 			"if r.own.Empty || ranInIt ||"},
-		{"rebuild-takes-silent-dns-for-down", "internal/forming/ask/probe.go",
+		{"rebuild-takes-silent-dns-for-down", "cluster/ask/probe.go",
 			"ok && lookup.IsTimeout {",
 			"ok && false {"},
-		{"rebuild-policy-ignores-its-exceptions", "internal/forming/ask/policy.go",
+		{"rebuild-policy-ignores-its-exceptions", "cluster/ask/policy.go",
 			"p.except[f.Cause]; ok {",
 			"p.except[f.Cause]; ok && false {"},
-		{"rebuild-record-matches-any-origin", "internal/forming/lineage/lineage.go",
+		{"rebuild-record-matches-any-origin", "cluster/lineage/lineage.go",
 			"(record.Origin == 0 || c.Origin == record.Origin)",
 			"true"},
-		{"rebuild-rejoin-record-fits-any-cluster", "server/internal/cluster/boot/rejoin.go",
+		{"rebuild-rejoin-record-fits-any-cluster", "server/boot/rejoin.go",
 			"\tcfg.Network = oneCluster{cfg.Network, record}\n",
 			""},
 	}

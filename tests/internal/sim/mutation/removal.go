@@ -2,7 +2,7 @@ package mutation
 
 // removalMutations returns bugs in the removal of compacted rows, and in the return of free pages to the disk.
 func removalMutations() []Mutation {
-	const decision, divide, trim = "server/internal/request/applyloop/removal.go", "mvcc/backend/divide.go", "mvcc/backend/trim.go"
+	const decision, divide, trim = "server/applyloop/removal.go", "mvcc/backend/divide.go", "mvcc/backend/trim.go"
 	return []Mutation{
 		{"removal-postponed-after-the-read", decision,
 			"case rival != proceeds && s.ceiling > 0",

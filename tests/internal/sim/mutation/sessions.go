@@ -3,7 +3,7 @@ package mutation
 // sessionMutations returns bugs in the end of the sessions, and in the first term of a restored cluster. The drills
 // must find each of them.
 func sessionMutations() []Mutation {
-	const dir = "internal/forming/sessions/"
+	const dir = "recovery/sessions/"
 	return []Mutation{
 		{"drill-sessions-outlast-a-rebuild", rebuildDir + "sessions.go",
 			"if r.KeepLeases {",
@@ -11,13 +11,13 @@ func sessionMutations() []Mutation {
 		{"drill-sessions-end-despite-keep-leases", rebuildDir + "sessions.go",
 			"if r.KeepLeases {",
 			"if false {"},
-		{"drill-sessions-outlast-an-automatic-restore", "server/founding/seed.go",
+		{"drill-sessions-outlast-an-automatic-restore", "cluster/founding/seed.go",
 			"a.Time = f.Now()",
 			"_ = f.Now()"},
-		{"drill-sessions-end-by-the-clock-of-each-founder", "server/internal/cluster/boot/sessions.go",
+		{"drill-sessions-end-by-the-clock-of-each-founder", "server/boot/sessions.go",
 			"Now: agreed",
 			"Now: time.Now()"},
-		{"drill-sessions-outlast-force-new-cluster", "server/internal/cluster/boot/sessions.go",
+		{"drill-sessions-outlast-force-new-cluster", "server/boot/sessions.go",
 			"if len(entries) == 0 || !isForcedRaise(",
 			"if len(entries) >= 0 || !isForcedRaise("},
 		{"drill-sessions-keep-their-ids", dir + "end.go",
@@ -53,7 +53,7 @@ func sessionMutations() []Mutation {
 		{"drill-sessions-restore-repeats-terms", "server/restored.go",
 			"return restored.FirstTerm(time.Now())",
 			"return min(1, restored.FirstTerm(time.Now()))"},
-		{"drill-sessions-forced-cluster-repeats-terms", "server/internal/cluster/boot/force.go",
+		{"drill-sessions-forced-cluster-repeats-terms", "server/boot/force.go",
 			"term = max(term, restored.FirstTerm(",
 			"term = min(term, restored.FirstTerm("},
 	}

@@ -12,7 +12,7 @@ func siteMutations() []Mutation {
 		{"sites-follow-a-lost-leader", "raftnode/behind.go",
 			"!n.loop.learner && (",
 			"("},
-		{"sites-never-lag", "server/internal/health/lag.go",
+		{"sites-never-lag", "server/health/lag.go",
 			"p.lagging.Store(err != nil)",
 			"p.lagging.Store(false)"},
 		{"sites-prefer-the-lowest", "server/grayfailure.go",

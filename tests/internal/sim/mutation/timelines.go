@@ -2,7 +2,7 @@ package mutation
 
 // timelineMutations returns bugs in the choice among the timelines of an archive.
 func timelineMutations() []Mutation {
-	const descent, refresh = "internal/backup/archive/descent.go", "internal/backup/archive/refresh.go"
+	const descent, refresh = "archive/descent.go", "archive/refresh.go"
 	return []Mutation{
 		{"timelines-overlook-late-writes", descent,
 			"c.lastWrite(ctx, w).index > x.at.Index",
@@ -10,10 +10,10 @@ func timelineMutations() []Mutation {
 		{"timelines-keep-claims-against-a-choice", descent,
 			"won = x.turn",
 			"won = 0"},
-		{"timelines-keep-the-earlier-copy-a-rival", "internal/backup/archive/claims.go",
+		{"timelines-keep-the-earlier-copy-a-rival", "archive/claims.go",
 			"passed = c.earlierCopies(b)",
 			"passed = nil"},
-		{"timelines-take-a-recovery-for-a-restore", "internal/backup/archive/claims.go",
+		{"timelines-take-a-recovery-for-a-restore", "archive/claims.go",
 			"return c.hasOwnData(ctx, w, b.Parent)",
 			"return w == nil"},
 		{"timelines-take-any-timeline-for-an-earlier-copy", refresh,
@@ -22,13 +22,13 @@ func timelineMutations() []Mutation {
 		{"timelines-yield-to-the-wrong-snapshot", refresh,
 			"c.source(w.End().Origin) != b.Parent",
 			"c.source(w.End().Origin) == 0"},
-		{"timelines-take-data-of-etcd-for-an-empty-start", "internal/backup/archive/claims.go",
+		{"timelines-take-data-of-etcd-for-an-empty-start", "archive/claims.go",
 			"w.Snapshots[0].Revision > emptyRevision",
 			"w.Snapshots[0].Revision < emptyRevision"},
 		{"timelines-overlook-writes-before-a-late-note", refresh,
 			" || b.Began.precedes(w)",
 			""},
-		{"timelines-overrule-writes-after-the-command", "internal/backup/archive/overrule.go",
+		{"timelines-overrule-writes-after-the-command", "archive/overrule.go",
 			"slices.ContainsFunc(later.Windows, decided.precedes)",
 			"len(later.Windows) == 0"},
 	}

@@ -9,10 +9,10 @@ func timeMutations() []Mutation {
 		{"time-date-only-the-next-revision", "apply/machine.go",
 			"m.Times.Mark(m.exec.rev+1, unixMs)",
 			"m.Times.Mark(m.exec.rev+2, unixMs)"},
-		{"time-include-the-second-after-it", "internal/tables/timeline/view.go",
+		{"time-include-the-second-after-it", "mvcc/timeline/view.go",
 			"limit := t.Add(-Span).UnixMilli()\n	first :=",
 			"limit := t.UnixMilli()\n	first :="},
-		{"time-forget-marks-at-a-restart", "internal/tables/timeline/table.go",
+		{"time-forget-marks-at-a-restart", "mvcc/timeline/table.go",
 			"		for _, m := range row {",
 			"		for _, m := range row[:1] {"},
 	}

@@ -3,8 +3,8 @@ package mutation
 // wipedMutations returns bugs by which a cluster begins empty beside a backup, or loses a visible write without a
 // person's choice. The drills of wiped members and of clones must find each of them.
 func wipedMutations() []Mutation {
-	const backups, seed = "server/internal/cluster/boot/backups.go", "server/internal/cluster/boot/seed.go"
-	const splitbrain = "internal/forming/splitbrain/"
+	const backups, seed = "server/boot/backups.go", "server/boot/seed.go"
+	const splitbrain = "cluster/splitbrain/"
 	return []Mutation{
 		{"drill-empty-beside-an-archive", backups,
 			"case len(clusters) > 0:",
@@ -21,7 +21,7 @@ func wipedMutations() []Mutation {
 		{"drill-empty-while-the-snapshots-are-down", backups,
 			"len(silent) > 0 {",
 			"len(silent) < 0 {"},
-		{"drill-empty-cluster-is-joined-beside-backups", "server/internal/cluster/boot/joincheck.go",
+		{"drill-empty-cluster-is-joined-beside-backups", "server/boot/joincheck.go",
 			"case others == \"\":",
 			"case others == others[:]:"},
 		{"drill-empty-restore-beside-snapshots", seed,

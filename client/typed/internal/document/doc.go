@@ -1,6 +1,0 @@
-// Package document compares stored JSON with a Go type. [Unmarshal] decodes JSON as people save it. [Complete] adds
-// defaults and finds unknown fields. [Merge] applies a new value to the stored one, and keeps what the type cannot hold.
-//
-// The package rearranges pieces of JSON text, so numbers keep their digits. It leaves the conversion of values to
-// encoding/json/v2 with the options of v1, and also asks that package which field a name sets. It has no state.
-package document

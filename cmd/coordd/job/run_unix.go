@@ -1,0 +1,204 @@
+//go:build unix
+
+package job
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/cmd/coordd/cli"
+)
+
+// Run runs c as a job, which is asked to end when ctx ends, and killed when held ends. It waits for processes that
+// cannot be killed for as long as held lasts. It changes c. An error means that the command has not started.
+func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err error) {
+	s := setup{Limits: limits, Holder: os.Getpid()}
+	relayed := make(chan os.Signal, maxRelayed)
+	defer signal.Stop(relayed)
+	if tty := openTerminal(); tty != nil {
+		defer tty.Close() // error ignored: nothing was written
+		s.OnTerminal = true
+		s.NoSIGINT = startedWithoutSIGINT
+		signal.Reset(syscall.SIGINT, syscall.SIGQUIT) // the command decides what ^C and ^\ mean
+		signal.Notify(relayed, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGCONT)
+		defer cli.AdoptFatal(syscall.SIGINT, syscall.SIGQUIT)
+		restore := tty.saveModes(c)
+		defer func() {
+			// Go cannot restore the default of SIGTTOU. With a handler, a write from the background could spin.
+			signal.Ignore(syscall.SIGTTOU)
+			endedByKeyboard.Store(r.Signal == syscall.SIGINT)
+			if r.Signal != 0 {
+				restore()
+			}
+		}()
+	}
+	held, cancel := context.WithCancel(held) // Done must not be nil
+	defer cancel()
+	_, noGuard := exec.LookPath(guardProgram)
+	adopts := noGuard == nil && adoptIfChildless()
+	if adopts {
+		defer stopAdopting()
+	}
+	anchor, end := startAnchor(&s)
+	end = sync.OnceFunc(end)
+	defer end()
+	if noGuard == nil {
+		a, err := runGuarded(ctx, held, c, s, anchor, relayed)
+		if a.Unguarded && adopts {
+			end()
+			return killAdopted(held, s, a.Inner), nil
+		}
+		return a.Result, err
+	}
+	catchStops(relayed)
+	g := newGuard(s, anchor)
+	g.relayed = relayed
+	g.lost = held.Done()
+	defer context.AfterFunc(ctx, func() { g.interrupts <- syscall.SIGTERM })()
+	err = g.run(c)
+	return g.Result, err
+}
+
+// killAdopted kills the job of a guard that has died. All children of the holder must belong to that job.
+func killAdopted(held context.Context, s setup, inner []int) Result {
+	g := newGuard(s, nil)
+	g.job = tree{guard: s.Holder, inner: inner, adopts: true}
+	g.job.session, _ = unix.Getsid(0) // cannot fail for the calling process
+	if g.lost = held.Done(); g.poll(g.kill) {
+		g.Doubt = ""
+	}
+	return Result{
+		Code:      1,
+		Unguarded: true,
+		Spared:    g.job.walk(func(process) {}),
+		Killed:    true,
+		Doubt:     g.Doubt,
+	}
+}
+
+// catchStops keeps job control from stopping the holder, which must renew the lock for as long as the command runs.
+func catchStops(relayed chan<- os.Signal) {
+	signal.Notify(relayed, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
+}
+
+// runGuarded is the holder's part of a job with a guard.
+func runGuarded(
+	ctx, held context.Context, c *exec.Cmd, s setup, anchor *os.File, relayed chan os.Signal,
+) (answer, error) {
+	socket, err := startGuard(c, s, anchor)
+	if err != nil {
+		return answer{}, err
+	}
+	defer socket.Close() // error ignored: the guard has ended
+	catchStops(relayed)  // not earlier, or the command would not inherit that they are ignored
+	answered := make(chan error)
+	var a answer
+	go func() { answered <- a.receive(socket) }()
+	for end, kill := ctx.Done(), held.Done(); ; {
+		var m message
+		select {
+		case <-time.After(beat(time.Until(s.ValidUntil()))):
+		case got := <-relayed:
+			m.Signal = int64(got.(syscall.Signal))
+		case <-end:
+			end = nil
+			m.Signal = int64(syscall.SIGTERM)
+		case <-kill:
+			kill = nil
+			syscall.Shutdown(int(socket.Fd()), syscall.SHUT_WR) // error ignored: the guard has ended
+		case err := <-answered:
+			if ended := c.Wait(); err != nil {
+				doubt := fmt.Sprintf("the process that guarded it has ended (%v)", ended)
+				a.Result = Result{Code: 1, Unguarded: true, Doubt: doubt}
+			} else if a.StartError != "" {
+				return answer{}, errors.New(a.StartError)
+			}
+			return a, nil
+		}
+		m.Until = instantOf(s.ValidUntil())
+		binary.Write(socket, binary.NativeEndian, m) // error ignored: the guard has ended, or the lock is lost
+		c.Process.Signal(syscall.SIGCONT)            // error ignored: only matters if somebody has stopped the guard
+	}
+}
+
+// receive reads answers up to the final one. After an error, a is the last interim answer.
+func (a *answer) receive(socket *os.File) error {
+	answers := json.NewDecoder(socket)
+	for {
+		if err := answers.Decode(a); err != nil || !a.Interim {
+			return err
+		}
+	}
+}
+
+// startGuard turns c into the guard of its command, starts it, and returns the holder's end of the socket.
+func startGuard(c *exec.Cmd, s setup, anchor *os.File) (*os.File, error) {
+	defer func() {
+		for _, f := range c.ExtraFiles {
+			f.Close() // error ignored: nothing was written
+		}
+	}()
+	ours, theirs, err := socketPair()
+	if err != nil {
+		return nil, err
+	}
+	defer theirs.Close() // error ignored: nothing was written
+	if s.Socket, err = pass(c, theirs); err == nil && anchor != nil {
+		s.AnchorSocket, err = pass(c, anchor)
+	}
+	if err == nil {
+		s.Until = instantOf(s.ValidUntil())
+		text, _ := json.Marshal(s) // error ignored: numbers can be encoded
+		c.Path, c.Args = guardProgram, append([]string{guardName, guardFlag, string(text), c.Path}, c.Args...)
+		err = c.Start()
+	}
+	if err != nil {
+		ours.Close() // error ignored: nothing was written
+		return nil, err
+	}
+	return ours, nil
+}
+
+// pass adds a copy of f to the files of c, and returns its descriptor there. That does not replace one that the command
+// inherits, as with 3>log.
+func pass(c *exec.Cmd, f *os.File) (int, error) {
+	for {
+		next := 3 + len(c.ExtraFiles)
+		flags, err := unix.FcntlInt(uintptr(next), unix.F_GETFD, 0)
+		source, free := uintptr(next), err != nil || flags&unix.FD_CLOEXEC != 0
+		if free {
+			source = f.Fd()
+		}
+		fd, err := unix.FcntlInt(source, unix.F_DUPFD_CLOEXEC, 0)
+		if err != nil {
+			return 0, err
+		}
+		if c.ExtraFiles = append(c.ExtraFiles, os.NewFile(uintptr(fd), "passed")); free {
+			return next, nil
+		}
+	}
+}
+
+// socketPair returns two connected sockets, which other programs do not inherit.
+func socketPair() (a, b *os.File, err error) {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	syscall.CloseOnExec(ends[0])
+	syscall.CloseOnExec(ends[1])
+	return os.NewFile(uintptr(ends[0]), "socket"), os.NewFile(uintptr(ends[1]), "socket"), nil
+}

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package nettimeout
-
-import "syscall"
-
-// preferStableSource leaves the choice of the address to the system.
-func preferStableSource(string, string, syscall.RawConn) error { return nil }

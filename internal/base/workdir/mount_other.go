@@ -1,6 +1,0 @@
-//go:build !linux
-
-package workdir
-
-// mountID returns 0, since only Linux has mount namespaces.
-func mountID(string) uint64 { return 0 }

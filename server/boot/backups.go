@@ -1,0 +1,261 @@
+package boot
+
+// This file keeps a cluster from beginning empty beside a backup.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/cluster/ask"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/protocol/errtext"
+	"github.com/coordd/coordd/server/backup"
+)
+
+// stillLooking is the objection of a member until it has seen its backups.
+const stillLooking = "has not seen yet whether it has backups: if this lasts, check that --backup-url and " +
+	"--backup-dir respond"
+
+// backups are the places in which a member without data may find those of an earlier cluster. One goroutine at a time
+// may use them.
+type backups struct {
+	Config
+	dir backup.Directory
+}
+
+func newBackups(c Config) backups { return backups{c, backup.NewDirectory(c.BackupDir)} }
+
+// hasBackupSettings reports whether the member has a place for backups.
+func (c Config) hasBackupSettings() bool { return c.Archive != nil || c.BackupDir != "" }
+
+// objection returns why the member must not begin empty, or "". The text continues a sentence about the member.
+func (b backups) objection(ctx context.Context) string {
+	if text := b.objectionOfDir(ctx); text != "" || b.Archive == nil {
+		return text
+	}
+	switch clusters, err := b.Archive.Clusters(ctx); {
+	case err != nil:
+		return unreadable("--backup-url", err)
+	case len(clusters) > 0:
+		return b.besideBackup("--backup-url " + b.Archive.Location)
+	}
+	return ""
+}
+
+// objectionOfDir is like objection, for the scheduled snapshots alone.
+func (b backups) objectionOfDir(ctx context.Context) string {
+	if b.BackupDir == "" {
+		return ""
+	}
+	switch saved, err := b.dir.List(ctx); {
+	case err != nil:
+		return unreadable("--backup-dir", err)
+	case len(saved) > 0:
+		return b.besideBackup("--backup-dir " + b.BackupDir)
+	}
+	return ""
+}
+
+func unreadable(flag string, err error) string {
+	return fmt.Sprintf("must not begin empty while it cannot see whether %s has backups: %v", flag, err)
+}
+
+// besideBackup returns the objection for a place that has backups, with the two ways out.
+func (c Config) besideBackup(place string) string {
+	return fmt.Sprintf("must not begin empty, because %s has backups. If a data volume is only not mounted, mount it. "+
+		"To restore the backups, %s. To begin empty, %s, or give this cluster a place of its own",
+		place, c.howToRebuild(), c.howToGiveUp())
+}
+
+// howToGiveUp returns the step after which the backups of this member stop nothing.
+func (c Config) howToGiveUp() string {
+	if c.ContainerPID != 0 { // The image has no shell.
+		return "remove them (with Helm, delete the claims backups-*, and then the pods)"
+	}
+	return "move them away"
+}
+
+// howToRebuild returns the steps of a rebuild from the backups of this member.
+func (c Config) howToRebuild() string {
+	if c.ContainerPID != 0 {
+		return fmt.Sprintf("run `coordd rebuild --dry-run --from-pid %d` in the container of that member, and give all "+
+			"members the order that it prints (docs/recovery.md#rebuild-at-the-start)", c.ContainerPID)
+	}
+	return "stop all members, run `coordd rebuild` with the settings of that member on its machine, start it, " +
+		"and run `coordd rejoin` on the others"
+}
+
+// laterSnapshot returns an error if a scheduled snapshot provably has later writes than the replayed state.
+func (c *seeder) laterSnapshot(ctx context.Context) error {
+	if c.BackupDir == "" {
+		return nil
+	}
+	at := c.state.Position
+	path, err := c.backups.dir.After(ctx, at.Origin, at.Index, c.state.Revision)
+	if err != nil {
+		// Nobody may be there to repair the directory, and it proves nothing.
+		c.Logger.Warn("cannot see whether --backup-dir has later writes than the archive", zap.Error(err))
+	}
+	if path == "" {
+		return ctx.Err()
+	}
+	return fmt.Errorf("its snapshot %s has later writes than the archive. To keep them, %s. "+
+		"To give them up, move the snapshots out of --backup-dir", path, c.howToRebuild())
+}
+
+// watchBackups looks at the backups again and again, until stop is called. objection returns the last result of
+// [backups.objection]. It never waits, so a member can join a cluster while its bucket is down.
+func watchBackups(ctx context.Context, c Config) (objection func() string, stop func()) {
+	if !c.hasBackupSettings() {
+		return func() string { return "" }, func() {}
+	}
+	var last atomic.Value
+	last.Store(stillLooking)
+	ctx, cancel := context.WithCancel(ctx)
+	var looking sync.WaitGroup
+	looking.Go(func() {
+		for b, began := newBackups(c), time.Now(); ctx.Err() == nil; {
+			if text := b.objection(ctx); ctx.Err() == nil {
+				last.Store(text)
+			}
+			_ = clock.Sleep(ctx, c.pauseSince(began, goneAfter))
+		}
+	})
+	return func() string { return last.Load().(string) }, func() { cancel(); looking.Wait() }
+}
+
+// pauseSince returns the pause before the next look. The longer a member has waited, the less often it looks.
+func (c Config) pauseSince(began time.Time, longest time.Duration) time.Duration {
+	return min(max(time.Since(began)/10, c.Tick), longest)
+}
+
+// awaitEmptyBackups returns when the initial member n of Config.InitialCluster may create its files: no member has
+// backups, or its cluster runs already. Meanwhile it tells the others of its own backups.
+func awaitEmptyBackups(ctx context.Context, c Config, n datadir.New) error {
+	if !c.hasBackupSettings() && len(n.Members) == 1 {
+		return nil
+	}
+	check := newJoinCheck(c)
+	return c.await(ctx, n.Self, func(objection func() string) string { return c.reasonToWait(ctx, n, objection, check) })
+}
+
+// await returns when reasonToWait returns "". Meanwhile the member self shows that reason to doctor, and tells the
+// others its objection to an empty start.
+func (c Config) await(ctx context.Context, self member.ID, reasonToWait func(objection func() string) string) (err error) {
+	objection, stopWatching := watchBackups(ctx, c)
+	defer stopWatching()
+	stop := c.Network.Answer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+		m := &peerpb.FoundingMember{Id: uint64(self), PeerUrls: c.PeerURLs}
+		return &peerpb.FoundResponse{Member: m, Reason: strings.ToValidUTF8(objection(), "?")}, nil
+	})
+	defer func() { err = errors.Join(err, stop()) }()
+
+	var logged string
+	for began := time.Now(); ; {
+		reason := reasonToWait(objection)
+		if reason == "" {
+			return ctx.Err()
+		}
+		if c.OnWait != nil {
+			c.OnWait(errtext.EmptyWaits + ": " + reason)
+		}
+		// A usual first start waits for a moment, too.
+		if reason != logged && ctx.Err() == nil && time.Since(began) >= c.ElectionTimeout {
+			logged = reason
+			c.Logger.Warn("this member has no data and waits for a cluster", zap.String("reason", reason))
+		}
+		if clock.Sleep(ctx, c.pauseSince(began, c.ElectionTimeout)) != nil {
+			return fmt.Errorf("stopped before this member had a cluster: %w; it has waited because %s", ctx.Err(), reason)
+		}
+	}
+}
+
+// initialPeer is what another initial member has answered.
+type initialPeer struct {
+	// info is nil unless it has files, and confirmed is set if a leader has confirmed that answer.
+	info      *peerpb.InfoResponse
+	confirmed bool
+	objection string
+}
+
+// askInitialPeer asks another initial member about its cluster, or else about its backups.
+func (c Config) askInitialPeer(ctx context.Context, url string) (initialPeer, error) {
+	to := ask.Address{URL: url}
+	info, err := c.Network.Info(ctx, to, &peerpb.InfoRequest{})
+	if err != nil {
+		answer, err := c.Network.Found(ctx, to, &peerpb.FoundRequest{})
+		return initialPeer{objection: answer.GetReason()}, err
+	}
+	if info.Leader != 0 {
+		if confirmed, err := c.Network.Info(ctx, to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
+			return initialPeer{info: confirmed, confirmed: true}, nil
+		}
+	}
+	return initialPeer{info: info}, nil
+}
+
+// reasonToWait asks the other initial members once, and returns why n must not create its files yet, or "".
+func (c Config) reasonToWait(ctx context.Context, n datadir.New, objection func() string, check *joinCheck) string {
+	silent := slices.DeleteFunc(slices.Clone(n.Members), func(m member.Member) bool { return m.ID == n.Self })
+	var objections []string
+	var withData string
+	for _, a := range ask.All(ctx, 2*c.ElectionTimeout, peerURLsOf(silent), c.askInitialPeer) {
+		if a.Err == nil {
+			silent = slices.DeleteFunc(silent, func(m member.Member) bool { return slices.Contains(m.PeerURLs, a.To) })
+		}
+		switch info := a.Value.info; {
+		case a.Value.confirmed && member.ID(info.ClusterId) == n.Cluster && lists(info, n.Self):
+			// Package splitbrain decides whether this member is new there, or has lost its files.
+			return check.objection(ctx, info)
+		case a.Value.confirmed:
+			withData = cmp.Or(check.objection(ctx, info), fmt.Sprintf("the member at %s serves cluster %v, which does not list "+
+				"this member. To join it, stop this member, and run `coordd rejoin` with its settings", a.To, member.ID(info.ClusterId)))
+		case info != nil && !info.Blank && withData == "":
+			withData = fmt.Sprintf("the member at %s has data, but no leader: start the members that are down. "+
+				"If all run, `coordd doctor` names the next step", a.To)
+		case a.Value.objection != "":
+			objections = append(objections, "the member at "+a.To+" "+a.Value.objection)
+		}
+	}
+	if own := objection(); own != "" {
+		objections = slices.Insert(objections, 0, "the member at "+c.PeerURLs[0]+" "+own)
+	}
+	// Members share an archive, but each may have its own snapshots. etcd has no --backup-dir, so its users never wait.
+	if c.BackupDir != "" && len(silent) > 0 {
+		objections = append(objections, fmt.Sprintf("no member answers at %s, whose --backup-dir may have backups: start all "+
+			"initial members. If this cluster has never run, you can also bootstrap it without --backup-dir, and add that flag later",
+			strings.Join(peerURLsOf(silent), ", ")))
+	}
+	switch {
+	case len(objections) == 0:
+		return ""
+	case withData != "": // Those data may be newer than any backup.
+		return withData
+	}
+	return objections[0]
+}
+
+func peerURLsOf(members []member.Member) (urls []string) {
+	for _, m := range members {
+		urls = append(urls, m.PeerURLs...)
+	}
+	return urls
+}
+
+// lists reports whether the cluster of a member has the member id.
+func lists(info *peerpb.InfoResponse, id member.ID) bool {
+	return slices.ContainsFunc(info.Members, func(m *rpcpb.Member) bool { return member.ID(m.ID) == id })
+}

@@ -1,0 +1,179 @@
+package rpc
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/headers"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
+)
+
+// AuditTimeFormat is the format of the time in each line.
+const AuditTimeFormat = "2006-01-02T15:04:05.000000Z07:00"
+
+// AuditOptions are the settings of a AuditLog.
+type AuditOptions struct {
+	// Out receives the lines. Writing to it must not block.
+	Out io.Writer
+	// Reads and Writes say how many calls are logged: 1 logs each of them, 100 one of 100, 0 none.
+	Reads, Writes uint64
+	// Now returns the time. Nil means time.Now.
+	Now func() time.Time
+}
+
+// Clients without credentials can make any number of calls that fail. These limits keep them from
+// displacing the lines about others.
+const (
+	failuresPerSecond = 100
+	failuresAtOnce    = 1000
+)
+
+// AuditLog is an audit log. A nil AuditLog logs nothing.
+type AuditLog struct {
+	o             AuditOptions
+	reads, writes atomic.Uint64 // calls since the start
+	failures      *rate.Limiter
+	omitted       atomic.Uint64 // failed calls without a line, since the last line
+}
+
+// NewAuditLog returns an audit log.
+func NewAuditLog(o AuditOptions) *AuditLog {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	return &AuditLog{o: o, failures: rate.NewLimiter(failuresPerSecond, failuresAtOnce)}
+}
+
+// line is a line of the log.
+type line struct {
+	Time     string `json:"time"`
+	User     string `json:"user,omitempty"`
+	Remote   string `json:"remote,omitempty"`
+	Method   string `json:"method"`
+	Request  fields `json:"request,omitempty"`
+	Code     string `json:"code,omitempty"`
+	Error    string `json:"error,omitempty"`
+	Revision int64  `json:"revision,omitempty"`
+	Omitted  uint64 `json:"omitted,omitempty"` // failed calls before this one that have no line
+}
+
+// Call logs a call that has ended with a response or an error. The context carries the caller, see
+// [auth.FromContext]. A request that could not be decoded is nil.
+func (l *AuditLog) Call(ctx context.Context, method string, req, resp any, err error) {
+	if l == nil {
+		return
+	}
+	var claimed []string // the name that came with a password
+	if err != nil && methodOf(method).Diagnostic {
+		claimed = metadata.ValueFromIncomingContext(ctx, headers.User)
+	}
+	if len(claimed) > 0 && !l.failed() || len(claimed) == 0 && !l.wanted(method, req, err) {
+		return
+	}
+	e := line{Method: method, Request: auditDescribe(req), Code: status.Code(err).String()}
+	if len(claimed) > 0 {
+		e.Request = fields{"name": cut(claimed[0])}
+	}
+	if err != nil {
+		e.Error = cut(status.Convert(err).Message())
+	} else if r, ok := resp.(interface{ GetHeader() *rpcpb.ResponseHeader }); ok {
+		e.Revision = r.GetHeader().GetRevision()
+	}
+	l.write(ctx, e)
+}
+
+// Message logs a request that a client has sent on a stream.
+func (l *AuditLog) Message(ctx context.Context, method string, req any) {
+	if l == nil || !l.wanted(method, req, nil) {
+		return
+	}
+	l.write(ctx, line{Method: method, Request: auditDescribe(req)})
+}
+
+// streamEnd logs the end of a stream, if it is an error that the server decided on. req is the only request
+// of the stream, or nil.
+func (l *AuditLog) streamEnd(ctx context.Context, method string, req any, err error) {
+	if l == nil || err == nil || status.Code(err) == codes.Canceled {
+		return
+	}
+	l.Call(ctx, method, req, nil, err)
+}
+
+func (l *AuditLog) write(ctx context.Context, e line) {
+	e.Omitted = l.omitted.Swap(0)
+	e.Time = l.o.Now().UTC().Format(AuditTimeFormat)
+	e.User = auth.FromContext(ctx).User
+	if p, ok := peer.FromContext(ctx); ok {
+		e.Remote = p.Addr.String()
+	}
+	b, err := json.Marshal(e)
+	if err != nil {
+		return // cannot happen: all fields are strings, numbers, and maps of them
+	}
+	_, _ = l.o.Out.Write(append(b, '\n')) // the output counts what it drops
+}
+
+// wanted reports whether a call is logged.
+func (l *AuditLog) wanted(method string, req any, err error) bool {
+	switch status.Code(err) {
+	case codes.PermissionDenied, codes.Unauthenticated:
+		return l.failed()
+	}
+	switch kindOf(method, req) {
+	case methodSilent:
+		return false
+	case methodRead:
+		return oneOf(&l.reads, l.o.Reads)
+	case methodWrite:
+		return oneOf(&l.writes, l.o.Writes)
+	}
+	return err == nil || l.failed()
+}
+
+// failed reports whether another call that failed is logged.
+func (l *AuditLog) failed() bool {
+	if l.failures.AllowN(l.o.Now(), 1) {
+		return true
+	}
+	l.omitted.Add(1)
+	return false
+}
+
+// oneOf reports true for the first of each n calls.
+func oneOf(calls *atomic.Uint64, n uint64) bool {
+	return n != 0 && (calls.Add(1)-1)%n == 0
+}
+
+func kindOf(method string, req any) methodKind {
+	switch r := req.(type) {
+	case *rpcpb.TxnRequest:
+		if r.ReadOnly() {
+			return methodRead
+		}
+	case *rpcpb.AlarmRequest:
+		if r.GetAction() == rpcpb.AlarmRequest_GET {
+			return methodRead
+		}
+	}
+	return methodOf(method).Audit
+}
+
+// auditDescribe returns the fields of a request that may be shown.
+func auditDescribe(req any) fields {
+	m, ok := req.(proto.Message)
+	if !ok {
+		return nil
+	}
+	return fieldsOf(m.ProtoReflect(), 0)
+}
