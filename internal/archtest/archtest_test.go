@@ -193,18 +193,6 @@ func TestTables(t *testing.T) {
 			}
 		}
 	}
-	seen := map[string]bool{}
-	for _, l := range layers {
-		if l.why == "" || seen[l.path] {
-			t.Errorf("layer %s has no reason or is listed twice", l.path)
-		}
-		seen[l.path] = true
-	}
-	for _, e := range slices.Concat(never, only, alsoAllowed) {
-		if e.why == "" || len(e.from) == 0 || len(e.to) == 0 {
-			t.Errorf("an edge from %v has no reason, no source or no target", e.from)
-		}
-	}
 	for pkg, g := range globalUses {
 		if g.why == "" || g.do == "" || (g.names == nil) == (g.but == nil) {
 			t.Errorf("the entry of %s in globalUses is incomplete", pkg)

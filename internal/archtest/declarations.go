@@ -24,9 +24,9 @@ func initRule(t *Tree, report func(Finding)) {
 	}
 }
 
-// processWide are packages whose state belongs to the whole process, with the reason.
+// processWide are files whose state belongs to the whole process, with the reason.
 var processWide = map[string]string{
-	"pkg/vfs": "a signal ends all users of the package",
+	"pkg/vfs/scratch.go": "a signal ends all users of temporary copies",
 }
 
 // globalsRule reports package variables without an initial value, because they wait for an
@@ -34,7 +34,7 @@ var processWide = map[string]string{
 // directive go:embed, and arrays, which may be tables of zeros.
 func globalsRule(t *Tree, report func(Finding)) {
 	for _, f := range t.files {
-		if l, _ := layerOf(f.dir); !t.product(f) || f.generated || l.n >= toolsLayer || processWide[f.dir] != "" {
+		if !t.product(f) || f.generated || !isLibrary(f.dir) || processWide[f.path] != "" {
 			continue
 		}
 		for _, d := range f.syntax.Decls {

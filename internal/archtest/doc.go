@@ -4,7 +4,7 @@
 //
 // Each rule is a function that reports each violation in a [Tree] as a [Finding]:
 //
-//	layers    a package imports only packages of lower layers (table in layers.go)
+//	layers    imports between top-level folders go down, in the order of layers.go
 //	pure      the replicated state machine uses no clock, random source or network
 //	library   libraries use no global registry, logger or flag set, and do not end the process
 //	init      there are no init functions

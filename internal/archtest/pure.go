@@ -110,7 +110,7 @@ var globalUses = map[string]globalUse{
 	"net/http/pprof": {
 		but: []string{},
 		why: "its import publishes profiles on the global mux",
-		do:  "use server/gateway",
+		do:  "use gateway.RegisterProfiles",
 	},
 	"go.uber.org/zap": {
 		names: []string{"L", "S", "ReplaceGlobals", "RedirectStdLog"},
@@ -153,7 +153,7 @@ var globalUses = map[string]globalUse{
 // commands.
 func libraryRule(t *Tree, report func(Finding)) {
 	for _, f := range t.files {
-		if l, ok := layerOf(f.dir); !t.product(f) || f.generated || !ok || l.n >= toolsLayer {
+		if !t.product(f) || f.generated || !isLibrary(f.dir) {
 			continue
 		}
 		f.uses(func(pkg, name string, pos token.Pos) {

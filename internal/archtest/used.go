@@ -23,7 +23,7 @@ var exportedAnyway = map[string]string{
 	"api/errs All":            "tests compare every error with the reference",
 	"api/errs Error.WireCode": "tests compare every error with the reference",
 
-	"pkg/vfs Decode": "tests of the packages that own a file fuzz it",
+	"pkg/vfs DecodeState": "tests of the packages that own a file fuzz it",
 
 	"server/admission Controller.Advertise": "a test of a cluster changes the guess at a chosen moment",
 	"server/integrity Scrubber.Scrub":       "tests of clusters scrub at a chosen moment",
@@ -102,8 +102,7 @@ func checkedForUse(dir string) bool {
 			return false
 		}
 	}
-	l, ok := layerOf(dir)
-	return ok && l.n < toolsLayer
+	return isLibrary(dir)
 }
 
 // export is an exported declaration: a method if typ is set, otherwise a name of the package.
@@ -208,7 +207,7 @@ func (u uses) uses(dir string, e export) bool {
 func usesOf(t *Tree) uses {
 	u := uses{map[string]bool{}, map[string]map[string]bool{}, map[string]bool{}}
 	for _, f := range t.files {
-		if _, ok := layerOf(f.dir); !ok || f.test {
+		if f.test || layerOf(f.dir) < 0 && !within(f.dir, "tests/internal/sim") {
 			continue
 		}
 		imports := importsOf(f.syntax)
