@@ -150,14 +150,9 @@ type Config struct {
 	Level func() member.Level
 	// URLs returns the peer URLs of this member, for members that do not know them. Nil means none.
 	URLs func() []string
-	// Leader returns the id of the leader, or 0 if this member knows none. Nil means always 0.
-	Leader func() uint64
-	// Claimed is called when a caller says that it is a member of another cluster, which has a leader and
-	// counts this member among its own. verified reports whether the caller has a valid certificate.
-	// Otherwise, anybody may have called. Claimed must return quickly. The call is refused in any case.
-	Claimed func(from, cluster uint64, verified bool)
 	// Called is called with the peer URLs of each member that asks for a stream. accepted reports whether it gets
-	// one, and verified is as for Claimed. Called must return quickly.
+	// one. verified reports whether the caller has a valid certificate; without one, anybody may have called. Called
+	// must return quickly.
 	Called func(urls []string, accepted, verified bool)
 	// Gone is called while the process of a member seems to have ended: its streams to this member are
 	// closed, and its address refuses connections. A firewall can have the same effect. Raft has got all

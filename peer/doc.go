@@ -77,8 +77,8 @@
 // random number as its origin, which is a part of the replicated state (SameOrigin). Each frame carries
 // that of the sender, since a member may get its data after a stream was opened.
 //
-// A caller that knows a leader adds its id, so that the called member learns of a working cluster that
-// counts it among its members (Config.Claimed). It can also ask each caller for more (Config.Called).
+// A member learns the peer URLs of each caller, also of a refused one, so that it can ask the caller about its cluster
+// (Config.Called).
 //
 // # Connections
 //

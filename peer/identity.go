@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -26,8 +25,6 @@ const (
 	keyTo      = "coordd-to"
 	// keyOrigin is only present if the data of the caller have an origin.
 	keyOrigin = "coordd-origin"
-	// keyLeader is only present if the caller knows a leader of its cluster.
-	keyLeader = "coordd-leader"
 	// keyLevel is the highest format level that the sender supports.
 	keyLevel = "coordd-level"
 	// keyProcess is a random number of the sender's Transport. Only members that call back send it.
@@ -57,17 +54,12 @@ func (t *Transport) withIdentity(ctx context.Context, to uint64) context.Context
 	return metadata.NewOutgoingContext(ctx, md)
 }
 
-// identity returns the ids of the cluster, this member, the called member, and the leader.
+// identity returns the ids of the cluster, this member and the called member, and the origin.
 func (t *Transport) identity(to uint64) metadata.MD {
 	md := t.serverIdentity()
 	md.Set(keyTo, hex(to))
 	if origin := t.origin(); origin != 0 {
 		md.Set(keyOrigin, hex(origin))
-	}
-	if t.cfg.Leader != nil {
-		if leader := t.cfg.Leader(); leader != 0 {
-			md.Set(keyLeader, hex(leader))
-		}
 	}
 	return md
 }
@@ -165,18 +157,6 @@ func forbid(w http.ResponseWriter, err error) {
 		w.Header().Set(keyKind, code)
 	}
 	http.Error(w, status.Convert(err).Message(), http.StatusForbidden)
-}
-
-// noteClaim calls Config.Claimed if a refused stream is from a member of another cluster with a leader.
-func (t *Transport) noteClaim(req *http.Request) {
-	cluster, err1 := id(req.Header.Values, keyCluster)
-	from, err2 := id(req.Header.Values, keyFrom)
-	if t.cfg.Claimed != nil &&
-		errors.Join(err1, err2) == nil &&
-		cluster != t.cfg.ClusterID &&
-		req.Header.Get(keyLeader) != "" {
-		t.cfg.Claimed(from, cluster, req.TLS != nil && len(req.TLS.VerifiedChains) > 0)
-	}
 }
 
 // otherCluster returns the error for a call from a member of another cluster.

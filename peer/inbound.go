@@ -79,7 +79,6 @@ func (t *Transport) serveStream(w http.ResponseWriter, req *http.Request) {
 		t.cfg.Called(callerURLs(req.Header.Values), err == nil, req.TLS != nil && len(req.TLS.VerifiedChains) > 0)
 	}
 	if err != nil {
-		t.noteClaim(req)
 		forbid(w, err)
 		return
 	}

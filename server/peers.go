@@ -78,7 +78,6 @@ func (n *Node) newTransport(
 		Admit:      n.admitPeer,
 		Mute:       admitter.Detector.Mute,
 		URLs:       admitter.PeerURLs,
-		Leader:     n.Leader,
 		Origin:     admitter.Origin.Get,
 		Called:     admitter.Detector.Called,
 		Level:      n.FormatLevel,
