@@ -23,7 +23,7 @@ func (n *Node) overtaken(c *conf) bool { return n.applied.Load() < c.restored }
 // ahead because a snapshot waits.
 func (n *Node) CheckConf(cs *raftpb.ConfState) error {
 	c := n.conf.Load()
-	if n.overtaken(c) || sameIDs(c.state.GetVoters(), cs.GetVoters()) && sameIDs(c.state.GetLearners(), cs.GetLearners()) {
+	if n.overtaken(c) || SameMembers(c.state, cs) {
 		return nil
 	}
 	return fmt.Errorf("raftnode: Raft has the voters %x and the learners %x, but the data have the voters %x and the learners %x; "+
@@ -31,6 +31,12 @@ func (n *Node) CheckConf(cs *raftpb.ConfState) error {
 		c.state.GetVoters(), c.state.GetLearners(), cs.GetVoters(), cs.GetLearners())
 }
 
+// SameMembers reports whether two configurations have the same voters and the same learners.
+func SameMembers(a, b *raftpb.ConfState) bool {
+	return sameIDs(a.GetVoters(), b.GetVoters()) && sameIDs(a.GetLearners(), b.GetLearners())
+}
+
+// sameIDs reports whether two lists contain the same ids in any order.
 func sameIDs(a, b []uint64) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }

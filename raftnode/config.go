@@ -29,8 +29,11 @@ type Start struct {
 	Applied uint64
 }
 
+// maxBatchBytes limits the proposals that raft gets in one turn. A turn takes at least one.
+const maxBatchBytes = 1 << 20
+
 // Config configures a Node. It does not change after New. "0 = x" names the default of a field. The
-// fields from MaxBatchBytes to SnapshotBytes are limits, in bytes unless they limit a number.
+// fields from MaxQueueBytes to SnapshotBytes are limits, in bytes unless they limit a number.
 type Config struct {
 	ID             uint64 // id of this member, not 0
 	ElectionTicks  int    // ticks without a leader until an election starts; > HeartbeatTicks
@@ -38,7 +41,6 @@ type Config struct {
 	PreVote        bool   // hold a trial election before raising the term
 	CheckQuorum    bool   // step down as the leader after an election timeout without a quorum
 
-	MaxBatchBytes    int    // proposals that raft gets in one turn, but at least one; 0 = 1 MiB
 	MaxQueueBytes    int    // waiting proposals; then Propose returns ErrOverloaded; 0 = 64 MiB
 	MaxSizePerMsg    uint64 // entries in one append message; 0 = 1 MiB
 	MaxInflight      int    // number of unanswered append messages to one member; 0 = 512
@@ -105,7 +107,7 @@ type Config struct {
 	Bystander func() bool
 	// Defer is called before this member appends proposals as the leader. It returns nil, or a function
 	// that reports whether an entry must wait. Such entries are offered again at each tick, and others
-	// overtake them, until MaxBatchBytes wait. Neither function may block. nil = no entry waits.
+	// overtake them, until maxBatchBytes wait. Neither function may block. nil = no entry waits.
 	Defer func() func(*raftpb.Entry) bool
 	// Stamp may replace the data of entries just before this member appends them as the leader. It returns nil, or a
 	// function that is called if they were appended. Neither function may block. nil = none.
@@ -119,7 +121,6 @@ type Config struct {
 const NoCatchUp = ^uint64(0)
 
 func (c Config) withDefaults() Config {
-	c.MaxBatchBytes = cmp.Or(c.MaxBatchBytes, 1<<20)
 	c.MaxQueueBytes = cmp.Or(c.MaxQueueBytes, 64<<20)
 	c.MaxSizePerMsg = cmp.Or(c.MaxSizePerMsg, 1<<20)
 	c.MaxInflight = cmp.Or(c.MaxInflight, 512)

@@ -32,7 +32,7 @@
 // # One turn
 //
 // No timer fills a batch. While the drive loop waits for the disk, input collects in the inbox. The
-// next turn takes all of it, but not more than MaxBatchBytes of proposals. So the batches grow with
+// next turn takes all of it, but not more than maxBatchBytes of proposals. So the batches grow with
 // the load.
 //
 // A turn passes the messages to raft before the tick. So after a slow write, a follower processes

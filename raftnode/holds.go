@@ -5,6 +5,8 @@ import (
 
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/wal"
 )
 
 // HoldEnd is the reason why entries that a member needs were not kept. Its text completes the sentence "It needs a
@@ -32,17 +34,11 @@ type hold struct {
 	ended    HoldEnd // why the last hold ended; "" when the member has caught up
 }
 
-// ledger is the part of the WAL that measures holds.
-type ledger interface {
-	BytesAfter(index uint64) int64
-	BytesToHold(index, from uint64) int64
-}
-
 // holds decides which applied entries a member keeps for others. The package comment has the rule. Only the drive loop
 // uses it.
 type holds struct {
 	cfg *Config
-	log ledger
+	log *wal.Log
 
 	// ticks counts the ticks since the start.
 	ticks int

@@ -72,7 +72,7 @@ func (n *Node) propose(forwarded []*Proposal, tick bool) {
 	if now.Lead == raft.None || !n.mayPropose() || leads && !tick && !n.inbox.hasUrgent() {
 		return
 	}
-	props, more := n.inbox.take(n.loop.props, n.cfg.MaxBatchBytes)
+	props, more := n.inbox.take(n.loop.props, maxBatchBytes)
 	props = slices.DeleteFunc(props, func(p *Proposal) bool { return p.outdated(now.GetTerm()) })
 	if leads {
 		props = n.withoutDeferred(props, now.GetTerm())
@@ -150,7 +150,7 @@ func allLater(props []*Proposal) bool {
 // mayPropose reports whether raft may take more proposals now.
 func (n *Node) mayPropose() bool {
 	return !n.loop.blocked &&
-		n.loop.deferred.bytes < n.cfg.MaxBatchBytes &&
+		n.loop.deferred.bytes < maxBatchBytes &&
 		n.commit.Load() <= n.applied.Load()+n.cfg.MaxUnapplied
 }
 

@@ -128,7 +128,7 @@ func TestDeferredProposals(t *testing.T) {
 	})
 }
 
-// Beyond MaxBatchBytes of deferred proposals, further ones stay in the queue, which has its own bound.
+// Beyond maxBatchBytes of deferred proposals, further ones stay in the queue, which has its own bound.
 // The next leader appends those, but not the deferred ones: their callers propose them again.
 func TestDeferredProposalsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/applyloop"
 	"github.com/coordd/coordd/snap"
 )
@@ -62,7 +63,7 @@ func (s *snapshots) latest() (*raftpb.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !applyloop.SameMembers(at.GetMetadata().GetConfState(), s.data.Members().ConfState()) {
+	if !raftnode.SameMembers(at.GetMetadata().GetConfState(), s.data.Members().ConfState()) {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return at, nil

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -98,14 +97,4 @@ func (y yielding) Read(p []byte) (int, error) {
 // Receive stores a received data file, and yields to the WAL. After success, the caller must call Done of files.
 func Receive(ctx context.Context, files *snap.Store, h snap.Header, data io.Reader, pacer *pace.Pacer) error {
 	return files.Save(ctx, h, yielding{data, ctx, pacer.Job()})
-}
-
-// SameMembers reports whether two configurations have the same voters and the same learners.
-func SameMembers(a, b *raftpb.ConfState) bool {
-	return sameIDs(a.GetVoters(), b.GetVoters()) && sameIDs(a.GetLearners(), b.GetLearners())
-}
-
-// sameIDs reports whether two lists contain the same ids in any order.
-func sameIDs(a, b []uint64) bool {
-	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }

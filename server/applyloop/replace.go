@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/snap"
 )
 
@@ -74,7 +75,7 @@ func (l *Loop) awaitLog(ctx context.Context, at *raftpb.SnapshotMetadata) error 
 		return err
 	}
 	voters, learners := slices.Collect(maps.Keys(st.Config.Voters[0])), slices.Collect(maps.Keys(st.Config.Learners))
-	if !SameMembers(&raftpb.ConfState{Voters: voters, Learners: learners}, at.GetConfState()) {
+	if !raftnode.SameMembers(&raftpb.ConfState{Voters: voters, Learners: learners}, at.GetConfState()) {
 		return errors.New("server: the members of the cluster have changed meanwhile")
 	}
 	return nil
