@@ -120,7 +120,7 @@ func (v *View) sweep(ctx context.Context, run func(s *rowSweep) error) error {
 		return err
 	}
 	pass := func(run func(s *rowSweep) error) error {
-		s := &rowSweep{Sweep: newSweep(ctx, v.file.pages, paused(ctx))}
+		s := &rowSweep{Sweep: pages.NewSweep(ctx, v.file.pages, paused(ctx))}
 		err := run(s)
 		if err == nil && !b.o.ReadOnly {
 			err = s.sums.all.compare(v.file.sum)

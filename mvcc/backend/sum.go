@@ -190,7 +190,7 @@ func (s *Snapshot) sweep(ctx context.Context, hooks Sweep) (found opening, rest 
 		return found, nil, err
 	}
 	found.meta = metaValues{}
-	sweep := newSweep(ctx, file, hooks)
+	sweep := pages.NewSweep(ctx, file, hooks)
 	sweep.Values = true
 	sweep.Entry = found.addEntry
 	sweep.Row = func(key, row []byte) error { found.sums.add(BucketKey, key, row); return nil }

@@ -33,7 +33,7 @@ func (x *savedIndex) survey(ctx context.Context, known pages.Sizes) (pages.Sizes
 	}
 	leaves, err := s.Leaves(paused(ctx).Pace)
 	if errors.Is(err, errDamaged) {
-		return nil, confirmSurvey(newSweep(ctx, file, paused(ctx)), err)
+		return nil, confirmSurvey(pages.NewSweep(ctx, file, paused(ctx)), err)
 	}
 	if err != nil {
 		return nil, err

@@ -23,11 +23,18 @@ const (
 	leafSample = 16
 )
 
-// Hooks has the fields of the type Sweep of package backend, which describes them.
+// Hooks are the hooks of a sweep. Each may be nil. They are called on the goroutine that has started the sweep.
 type Hooks struct {
-	Pace     func(n int) error
+	// Pace is called with the number of bytes that were handled since its last call: from 128 KiB to
+	// about 1 MiB, or one large leaf. It may wait. Its error ends the sweep, and is the result.
+	Pace func(n int) error
+	// Progress is called as often, and at the end, with the offset that was reached and the size of
+	// the data.
 	Progress func(done, size int64)
-	To       io.Writer
+	// To receives the file from its beginning, each piece after its check. It never receives the last
+	// piece. The caller copies the rest if it accepts the result. Nothing checks that second
+	// read, so an image is better written with backend.Snapshot.VerifyOnWrite.
+	To io.Writer
 }
 
 // Sweep checks a file and visits its contents. After some churn, the leaves lie in no order, and a cursor would wait
