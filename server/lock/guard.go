@@ -62,8 +62,11 @@ func (g *guard) drop() {
 	}
 }
 
+// errKeysChanged means that an owner key or its guard has changed since the caller read the owner key.
+var errKeysChanged = errors.New("lock: the owner key or its guard has changed")
+
 // findGuard returns the guard of an existing owner key, and renews its lease. The session of the result is not started.
-// findGuard returns nil without an error if the keys have changed, so that the caller must read the owner key again.
+// After errKeysChanged, the caller must read the owner key again.
 //
 // Only the transaction that creates the owner key can give a guard its position. So findGuard returns errs.ErrLockDelay
 // if the guard is missing, or was created for a shorter delay than r asks for.
@@ -76,14 +79,14 @@ func (s *Service) findGuard(ctx context.Context, r *request, owner *kvpb.KeyValu
 	}
 	if kv.GetCreateRevision() != owner.GetCreateRevision() || kv.GetLease() != id || id == owner.GetLease() {
 		if s.isDeleted(&ownerKey{key: owner.GetKey(), create: owner.GetCreateRevision()}) {
-			return nil, nil
+			return nil, errKeysChanged
 		}
 		return nil, errs.ErrLockDelay
 	}
 	start := s.now()
 	seconds, err := s.leases.LeaseRenew(ctx, id) // this checks that the caller may use the lease
 	if errors.Is(err, errs.ErrLeaseNotFound) {
-		return nil, nil
+		return nil, errKeysChanged
 	}
 	if err != nil {
 		return nil, err
@@ -134,12 +137,12 @@ func (s *Service) followGuard(ctx context.Context, k *ownerKey, owner *kvpb.KeyV
 		return nil
 	}
 	g, err := s.findGuard(ctx, &request{name: k.name}, owner)
-	if err != nil && !errors.Is(err, errs.ErrPermissionDenied) {
-		return err
-	}
-	if g == nil {
+	if errors.Is(err, errKeysChanged) || errors.Is(err, errs.ErrPermissionDenied) {
 		k.guard = &guard{key: keyOf(k.name, id), session: &session{}} // this session promises no time
 		return nil
+	}
+	if err != nil {
+		return err
 	}
 	g.delay = longestDelay(g.session) // the stream does not say which delay was promised
 	return s.shareGuard(ctx, k, g)

@@ -134,7 +134,11 @@ func (s *Service) useExisting(ctx context.Context, r *request, k *ownerKey, kv *
 	var shared *guard
 	if r.delay > 0 {
 		var err error
-		if shared, err = s.findGuard(ctx, r, kv); shared == nil {
+		shared, err = s.findGuard(ctx, r, kv)
+		if errors.Is(err, errKeysChanged) {
+			return false, nil
+		}
+		if err != nil {
 			return false, err
 		}
 	}
