@@ -237,7 +237,8 @@ func (f *front) prepareGRPC(n *Node, s *service) error {
 		return nil
 	}
 	host := &hostServices{front: f, cfg: n.cfg, conn: n.Conn()}
-	server := n.services.NewServer(append(options, host.options()...)...)
+	options = append(options, grpc.ChainUnaryInterceptor(host.unary), grpc.ChainStreamInterceptor(host.stream))
+	server := n.services.NewHostServer(host.registerFirst, options...)
 	if host.clash != nil {
 		server.Stop()
 		return host.clash

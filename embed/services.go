@@ -34,24 +34,9 @@ type hostServices struct {
 	clash error
 }
 
-// options returns the options for rpc.Services.NewServer.
-func (h *hostServices) options() []grpc.ServerOption {
-	return []grpc.ServerOption{
-		registerFirst{grpc.ChainUnaryInterceptor(h.unary), h},
-		grpc.ChainStreamInterceptor(h.stream),
-	}
-}
-
-// registerFirst adds the method that rpc.Services.NewServer looks for to an option.
-type registerFirst struct {
-	grpc.ServerOption
-	host *hostServices
-}
-
-// RegisterFirst registers the services of the program, and returns the registrar for those of the member. The program
+// registerFirst registers the services of the program, and returns the registrar for those of the member. The program
 // comes first, because gRPC exits the process if a service is registered twice.
-func (o registerFirst) RegisterFirst(server *grpc.Server) grpc.ServiceRegistrar {
-	h := o.host
+func (h *hostServices) registerFirst(server *grpc.Server) grpc.ServiceRegistrar {
 	h.cfg.Services(server, h.conn)
 	h.server = server
 	h.methods = map[string]bool{}

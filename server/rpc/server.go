@@ -304,12 +304,6 @@ const (
 	callWorkers = 4
 )
 
-// hostOption is the option of NewServer with which package embed adds the services of a program.
-type hostOption interface {
-	// RegisterFirst gets the empty server, and returns the registrar for the services of the member.
-	RegisterFirst(server *grpc.Server) grpc.ServiceRegistrar
-}
-
 // NewServer returns a gRPC server with all services registered, and gRPC's reflection service. opts are
 // added to the default options, and replace those of the same kind. Credentials in opts should be
 // wrapped with [Services.TrackConnections].
@@ -317,13 +311,17 @@ type hostOption interface {
 // The server has goroutines from the start, so the caller must stop it even if it never calls
 // Serve. Stop and GracefulStop return when all calls have ended.
 func (s *Services) NewServer(opts ...grpc.ServerOption) *grpc.Server {
+	return s.NewHostServer(func(server *grpc.Server) grpc.ServiceRegistrar { return server }, opts...)
+}
+
+// NewHostServer is like [Services.NewServer], for a program that has services of its own. registerFirst gets the empty
+// server, and returns the registrar for the services of the member.
+func (s *Services) NewHostServer(
+	registerFirst func(*grpc.Server) grpc.ServiceRegistrar,
+	opts ...grpc.ServerOption,
+) *grpc.Server {
 	server := grpc.NewServer(append(s.transport(), opts...)...)
-	var r grpc.ServiceRegistrar = server
-	for _, o := range opts {
-		if host, ok := o.(hostOption); ok {
-			r = host.RegisterFirst(server)
-		}
-	}
+	r := registerFirst(server)
 	s.Register(r)
 	reflectionpb.RegisterServerReflectionServer(s.wrap(r), reflection.NewServerV1(reflection.ServerOptions{
 		Services:           server,
