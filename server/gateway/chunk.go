@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -9,17 +10,23 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// chunkedConn returns the connection of a request if net/http sends a flushed response on it in chunks, and nil
-// otherwise. The address of the client must have a method Conn.
-func chunkedConn(r *http.Request) net.Conn {
-	p, ok := peer.FromContext(r.Context())
-	if !ok || r.ProtoMajor != 1 || r.ProtoMinor < 1 {
-		return nil
-	}
-	if a, ok := p.Addr.(interface{ Conn() net.Conn }); ok {
-		return a.Conn()
+// clientConn returns the connection of an HTTP client, or nil. The address of the client has it, see rpc.HTTPPeer.
+func clientConn(ctx context.Context) net.Conn {
+	if p, ok := peer.FromContext(ctx); ok {
+		if a, ok := p.Addr.(interface{ Conn() net.Conn }); ok {
+			return a.Conn()
+		}
 	}
 	return nil
+}
+
+// chunkedConn returns the connection of a request if net/http sends a flushed response on it in chunks, and nil
+// otherwise.
+func chunkedConn(r *http.Request) net.Conn {
+	if r.ProtoMajor != 1 || r.ProtoMinor < 1 {
+		return nil
+	}
+	return clientConn(r.Context())
 }
 
 // writeChunk writes o as one chunk of HTTP/1.1. The response must have been flushed.

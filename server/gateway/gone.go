@@ -5,21 +5,17 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/peer"
+	"github.com/coordd/coordd/pkg/transport"
 )
 
 // untilGone returns a context that also ends when the client has closed its connection. net/http
 // notices that only while the client has sent nothing after its request. Without this, one more byte
-// would keep a call that waits for a lock until the member stops. The address of the client in ctx
-// must have a method HungUp, otherwise only the parent ends the context.
+// would keep a call that waits for a lock until the member stops. If ctx has no connection, only the
+// parent ends the context.
 func untilGone(ctx context.Context, every time.Duration) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancel(ctx)
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return ctx, end
-	}
-	conn, ok := p.Addr.(interface{ HungUp() bool })
-	if !ok {
+	conn := clientConn(ctx)
+	if conn == nil {
 		return ctx, end
 	}
 	var mu sync.Mutex // guards timer
@@ -27,7 +23,7 @@ func untilGone(ctx context.Context, every time.Duration) (context.Context, conte
 	mu.Lock()
 	defer mu.Unlock()
 	timer = time.AfterFunc(every, func() {
-		if conn.HungUp() {
+		if transport.HungUp(conn) {
 			end()
 		}
 		mu.Lock()

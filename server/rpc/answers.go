@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"net"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
@@ -35,18 +34,12 @@ func answerLimits(cfg *Config) budget.Config {
 	return limits
 }
 
-// closer is the address of a client whose connection can be closed.
-type closer interface {
-	net.Addr
-	close() error
-}
-
 // reader returns the client for the budget of responses. Its Disconnect closes the connection of
 // the call.
 func (c *Config) reader(ctx context.Context) budget.Client {
 	who := budget.Client{Key: clientName(ctx)}
 	if p, ok := peer.FromContext(ctx); ok {
-		if a, ok := p.Addr.(closer); ok {
+		if a, ok := p.Addr.(clientAddr); ok {
 			who.Disconnect = func() {
 				c.Logger.Warn("disconnecting a client that reads a large response too slowly, because other reads wait for the memory",
 					zap.String("client", who.Key),

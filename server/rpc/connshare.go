@@ -227,7 +227,7 @@ func (t *ConnTable) Report() *coorddpb.Crowding {
 	}
 }
 
-// sharedConnOf returns the Conn from which conn was made, or nil.
+// sharedConnOf returns the SharedConn from which conn was made, or nil.
 func sharedConnOf(conn net.Conn) *SharedConn {
 	c, _ := find[*SharedConn](conn)
 	return c
@@ -245,11 +245,11 @@ func find[T any](conn net.Conn) (T, bool) {
 	}
 }
 
-// SharedConnFrom returns the Conn of the caller, or nil. The address of its gRPC peer must have a method Shared.
+// SharedConnFrom returns the SharedConn of the caller, or nil.
 func SharedConnFrom(ctx context.Context) *SharedConn {
 	if p, ok := peer.FromContext(ctx); ok {
-		if a, ok := p.Addr.(interface{ Shared() *SharedConn }); ok {
-			return a.Shared()
+		if a, ok := p.Addr.(clientAddr); ok {
+			return a.shared()
 		}
 	}
 	return nil

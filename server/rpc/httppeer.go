@@ -9,6 +9,14 @@ import (
 	"github.com/coordd/coordd/pkg/transport"
 )
 
+// clientAddr is the address of a client on the network, which also refers to its connection. It is a trackedAddr for
+// gRPC, and an httpAddr for HTTP.
+type clientAddr interface {
+	net.Addr
+	close() error
+	shared() *SharedConn
+}
+
 // httpAddr is the address of an HTTP client.
 type httpAddr struct {
 	net.Addr
@@ -18,7 +26,7 @@ type httpAddr struct {
 // close closes the connection.
 func (a httpAddr) close() error { return a.conn.Close() }
 
-// Conn returns the connection, on which the gateway writes large chunks.
+// Conn returns the connection, on which the gateway writes large chunks and notices that the client has hung up.
 func (a httpAddr) Conn() net.Conn { return a.conn }
 
 // overHTTP reports whether the client of a call uses HTTP.
@@ -30,11 +38,8 @@ func overHTTP(ctx context.Context) bool {
 	return ok
 }
 
-// Shared is for [SharedConnFrom].
-func (a httpAddr) Shared() *SharedConn { return sharedConnOf(a.conn) }
-
-// HungUp reports whether the client has closed the connection.
-func (a httpAddr) HungUp() bool { return transport.HungUp(a.conn) }
+// shared implements clientAddr.
+func (a httpAddr) shared() *SharedConn { return sharedConnOf(a.conn) }
 
 // HTTPPeer returns the peer for the calls of an HTTP client. conn is a connection from
 // [transport.Split]. Locks do not belong to such a connection, because the next request of the client

@@ -159,8 +159,8 @@ type trackedAddr struct {
 	conn *trackedConn
 }
 
-// Shared is for [SharedConnFrom].
-func (a trackedAddr) Shared() *SharedConn { return a.conn.shared }
+// shared implements clientAddr.
+func (a trackedAddr) shared() *SharedConn { return a.conn.shared }
 
 // Socket returns the address in its usual type, which the services of a program that embeds the member expect.
 func (a trackedAddr) Socket() net.Addr { return a.Addr }
