@@ -44,6 +44,16 @@ type reporting struct {
 // Describe returns the state of all members as this one sees it. It needs no quorum, and waits at
 // most a second for the others. It does not check the rights of the caller.
 func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
+	return n.describe(ctx, false)
+}
+
+// DescribeRoutinely is like [Node.Describe], for periodic checks. It reports the last known results of TLS handshakes,
+// because new ones would be most of its cost.
+func (n *Node) DescribeRoutinely(ctx context.Context) *coorddpb.DescribeResponse {
+	return n.describe(ctx, true)
+}
+
+func (n *Node) describe(ctx context.Context, routine bool) *coorddpb.DescribeResponse {
 	d := &coorddpb.DescribeResponse{
 		Header:      n.Header(0),
 		Origin:      n.admitter.Origin.Get(),
@@ -61,7 +71,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 			Promoting: m.AutoPromote,
 		}
 		if uint64(m.ID) == n.id {
-			described.Report = n.report(health.IsRoutine(ctx))
+			described.Report = n.report(routine)
 		}
 		described.Member.IsReplica = m.IsReplica
 		d.Members = append(d.Members, described)
@@ -76,7 +86,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 		}
 		d.Members = append(d.Members, &coorddpb.MemberDescription{
 			Member: self,
-			Report: n.report(health.IsRoutine(ctx)),
+			Report: n.report(routine),
 		})
 	}
 	for _, a := range n.data.Alarms().List() {
@@ -86,7 +96,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 			Compared: a.Until != 0,
 		})
 	}
-	health.GatherReports(ctx, ownCluster{n.transport, n.admitter}, d.Members)
+	health.GatherReports(ctx, ownCluster{n.transport, n.admitter}, d.Members, routine)
 	d.AuthEnabled = health.NewestReports(d.Members).GetAuthEnabled()
 	return d
 }

@@ -60,22 +60,15 @@ const (
 	forgetAfter = time.Minute
 )
 
-// CatchUpPeers are the other members.
-type CatchUpPeers interface {
-	// ActiveSince returns the time since which a member is connected, or the zero time.
-	ActiveSince(id uint64) time.Time
-	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
-}
-
 // CatchUpTracker follows the catch-ups in which a member takes part. Any goroutine may call its methods.
-// Only Run uses Leader, Members, Applied and CatchUpPeers.
+// Only Run uses Leader, Members, Applied and Peers.
 type CatchUpTracker struct {
 	// ID identifies this member.
 	ID      uint64
 	Leader  func() uint64   // returns 0 if there is none
 	Members func() []uint64 // returns the ids of all members
 	Applied func() uint64   // returns the applied index of this member
-	Peers   CatchUpPeers
+	Peers   Peers
 	// RateLimit limits the snapshots that this member sends, in bytes per second.
 	RateLimit int64
 	Logger    *zap.Logger

@@ -39,16 +39,17 @@ const (
 	responseTime = 200 * time.Millisecond
 )
 
-// ReportPeers are the other members.
-type ReportPeers interface {
+// Peers are the other members.
+type Peers interface {
 	// ActiveSince returns the time since which a member is connected, or the zero time.
 	ActiveSince(id uint64) time.Time
 	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
 }
 
 // GatherReports asks all members without a report for it, and sets the report or the reason why there is
-// none. If ctx has a near deadline, GatherReports waits less, so that the response arrives before it.
-func GatherReports(ctx context.Context, peers ReportPeers, members []*coorddpb.MemberDescription) {
+// none. If ctx has a near deadline, GatherReports waits less, so that the response arrives before it. For a routine
+// report, a member tries no new handshakes, see [Handshakes.Failures].
+func GatherReports(ctx context.Context, peers Peers, members []*coorddpb.MemberDescription, routine bool) {
 	missing := slices.DeleteFunc(slices.Clone(members), func(m *coorddpb.MemberDescription) bool { return m.Report != nil })
 	limit := connectedWait
 	if deadline, ok := ctx.Deadline(); ok {
@@ -62,7 +63,7 @@ func GatherReports(ctx context.Context, peers ReportPeers, members []*coorddpb.M
 		}
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		peerInfo, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true, Routine: IsRoutine(ctx)})
+		peerInfo, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true, Routine: routine})
 		if err != nil && time.Since(begin) >= wait {
 			err = fmt.Errorf("no answer within %v", wait)
 		}

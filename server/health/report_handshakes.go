@@ -49,16 +49,6 @@ func NewHandshakes(members func() []uint64, try func(context.Context, uint64) (b
 	}
 }
 
-type routineKey struct{}
-
-// WithRoutine returns a context for a description that is made periodically. Handshakes would be most of its cost.
-func WithRoutine(ctx context.Context) context.Context {
-	return context.WithValue(ctx, routineKey{}, true)
-}
-
-// IsRoutine reports whether ctx comes from [WithRoutine].
-func IsRoutine(ctx context.Context) bool { return ctx.Value(routineKey{}) != nil }
-
 // Failures returns why new connections fail, by member. For a member that does not answer soon, and
 // for a routine report, it has the last known result. Any goroutine may call it.
 func (h *Handshakes) Failures(routine bool) map[uint64]string {

@@ -15,7 +15,6 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/pkg/advice"
 	"github.com/coordd/coordd/protocol/errcode"
-	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/server/lock"
 )
 
@@ -26,6 +25,8 @@ const maxMeasurement = 10 * time.Second
 type Reports interface {
 	// Describe asks all members for their reports.
 	Describe(ctx context.Context) *coorddpb.DescribeResponse
+	// DescribeRoutinely is like Describe, but its results of TLS handshakes can be a minute old.
+	DescribeRoutinely(ctx context.Context) *coorddpb.DescribeResponse
 	// AddToReports lets add complete each later report of this member.
 	AddToReports(add func(*coorddpb.MemberReport))
 }
@@ -50,7 +51,14 @@ func (s *diagnosticsService) Describe(
 	ctx context.Context,
 	r *coorddpb.DescribeRequest,
 ) (*coorddpb.DescribeResponse, error) {
-	d := s.node.Describe(ctx)
+	return s.forCaller(ctx, s.node.Describe(ctx))
+}
+
+// forCaller adds the quotas to a description, and removes what the caller may not see.
+func (s *diagnosticsService) forCaller(
+	ctx context.Context,
+	d *coorddpb.DescribeResponse,
+) (*coorddpb.DescribeResponse, error) {
 	if err := ctx.Err(); err != nil { // the other members have not had their time
 		return nil, err
 	}
@@ -81,7 +89,8 @@ func (s *diagnosticsService) Describe(
 // Describe returns the description that a user with the role root gets, for periodic checks. It counts as no
 // call of a client, and its results of TLS handshakes can be a minute old.
 func (s *Services) Describe(ctx context.Context) (*coorddpb.DescribeResponse, error) {
-	return s.diagnostics.Describe(health.WithRoutine(auth.AsMember(ctx)), nil)
+	ctx = auth.AsMember(ctx)
+	return s.diagnostics.forCaller(ctx, s.node.DescribeRoutinely(ctx))
 }
 
 // Activity counts the calls at this member for some time.
