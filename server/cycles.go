@@ -12,7 +12,7 @@ package server
 //   - Admission: it decides whether the peer layer and Raft may work, from what it learns through them. See
 //     Node.assembleCluster.
 //   - Space: Raft and the writes ask for space, which Raft, the apply loop and the defragmenter free. See spaceMember,
-//     and below.
+//     Node.Defragment, and below.
 //   - Health: the parts act on the state of the whole member, which follows from all of them. See Node.Leader,
 //     Node.Health, Node.Describe and Node.grayFailureState.
 //
@@ -58,9 +58,6 @@ func (n *Node) repairImage(ctx context.Context) (*peer.Snapshot, error) {
 func (n *Node) answerRead(id, index uint64) { n.reads.Answer(id, index) }
 
 // The cycle "space".
-
-// defragment lets the quota return free pages to the file system.
-func (n *Node) defragment(ctx context.Context) error { return n.defragmenter.Defragment(ctx) }
 
 // hasConnection reports whether the peer layer is connected to another member.
 func (n *Node) hasConnection(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() }

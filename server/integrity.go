@@ -18,7 +18,6 @@ func (n *Node) newChecker(peers Transport) *integrity.Checker {
 	o := integrity.Options{
 		ID:              n.id,
 		Member:          checkedMember{n},
-		Data:            checkedMember{n},
 		Peers:           peers,
 		CompactInterval: n.cfg.CompactCheck,
 		RowsInterval:    n.cfg.CorruptCheck,

@@ -66,7 +66,7 @@ func (n *Node) loops() []loop {
 		{"compare-rows", n.checker.RunRows},
 		{"scrub", n.scrubber.Run},
 		{"repair", n.repairer.Run},
-		{"defragment", n.defrag.Run},
+		{"defragment", n.defragmenter.Run},
 		{"auto-compaction", n.compactHistory},
 		{"backup", n.backUp},
 		{"archive", n.runArchiver},

@@ -33,7 +33,6 @@ type Node struct {
 	// These parts add their methods to those of the node.
 	*Keys
 	*Contents
-	*defragmenter
 	*authorizer
 	*Members
 
@@ -82,10 +81,11 @@ type Node struct {
 	monitor  *health.Monitor
 
 	// assembleMaintenance sets these parts.
-	checker  *integrity.Checker
-	scrubber *integrity.Scrubber
-	repairer *integrity.Repairer
-	archiver *backup.Archiver // nil without an archive
+	checker      *integrity.Checker
+	scrubber     *integrity.Scrubber
+	repairer     *integrity.Repairer
+	defragmenter *space.Defragmenter
+	archiver     *backup.Archiver // nil without an archive
 
 	// These fields stop the node, see lifecycle.go.
 	cancel context.CancelFunc

@@ -22,7 +22,7 @@ func (n *Node) newQuota() *space.Quota {
 		MaxRequestBytes: n.cfg.MaxRequestBytes,
 		Alarm:           n.Alarm,
 		Reserve:         space.NewReserve(n.data, spaceMember{n}, n.cfg.requestTimeout()),
-		Defragment:      n.defragment,
+		Defragment:      n.Defragment,
 		Leads:           leaderView{n}.IsSelf,
 		Connected:       n.hasConnection,
 		Interval:        n.cfg.tuning.quota,
@@ -72,11 +72,9 @@ func (m spaceMember) WALApart() bool {
 	return !vfs.SameFileSystem(wal, data) && vfs.SameFileSystem(wal, wal) // the second call fails if it is unknown
 }
 
-// defragmenter gives a Node its method Defragment.
-type defragmenter struct{ defrag *space.Defragmenter }
-
-func (n *Node) newDefragmenter() *defragmenter {
-	return &defragmenter{space.NewDefragmenter(space.DefragOptions{
+// newDefragmenter returns the part that gives free pages of the data file back to the file system.
+func (n *Node) newDefragmenter() *space.Defragmenter {
+	return space.NewDefragmenter(space.DefragOptions{
 		File:     func() space.File { return roomyFile{n.data.File(), n} },
 		AtStart:  n.cfg.StartDefrag,
 		Pacer:    n.cfg.pacer,
@@ -84,9 +82,9 @@ func (n *Node) newDefragmenter() *defragmenter {
 		Inflight: n.metrics.disk.defragInflight,
 		Took:     n.metrics.disk.defrag,
 		Logger:   n.lg,
-	})}
+	})
 }
 
 // Defragment replaces the data file by one without free space. If ctx ends, the defragmentation
 // continues without the caller.
-func (d *defragmenter) Defragment(ctx context.Context) error { return d.defrag.Defragment(ctx) }
+func (n *Node) Defragment(ctx context.Context) error { return n.defragmenter.Defragment(ctx) }

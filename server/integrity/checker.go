@@ -49,6 +49,8 @@ type Member interface {
 	HashKV(ctx context.Context, revision int64) (*rpcpb.HashKVResponse, error)
 	// CompactedRevision returns the revision of the last compaction.
 	CompactedRevision() int64
+	// DataBytes returns the size of the data. The larger it is, the more compactions pass without a comparison.
+	DataBytes() int64
 }
 
 // Peers asks other members.
@@ -66,8 +68,6 @@ type Options struct {
 	// CompactInterval is the time between two looks for a compaction whose rows were not compared yet; 0
 	// disables the comparison of rows after compactions.
 	CompactInterval time.Duration
-	// Data has the size of the data. The more there are, the more compactions pass without a comparison. It may be nil.
-	Data interface{ DataBytes() int64 }
 	// RowsInterval is the time between two comparisons of all rows; 0 disables them.
 	RowsInterval time.Duration
 	// Alone makes the only member end windows, too. An archive keeps their checksums.

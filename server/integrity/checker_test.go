@@ -70,10 +70,11 @@ type leader struct {
 	m *apply.Machine
 	// ended is called with the window that an entry ends, and returns the checksums of the other members
 	// for it.
-	ended  func(w backend.Window) map[uint64]backend.Window
-	peers  *peers
-	copied uint64
-	hashed int // number of calls of HashKV
+	ended     func(w backend.Window) map[uint64]backend.Window
+	peers     *peers
+	copied    uint64
+	dataBytes int64
+	hashed    int // number of calls of HashKV
 
 	reading   time.Duration // of HashKV
 	compacted func() int64
@@ -84,6 +85,7 @@ func (l *leader) IsLeader() bool            { return true }
 func (l *leader) AppliedIndex() uint64      { return l.m.Position().Index }
 func (l *leader) Members() []*member.Member { return l.m.Members.Members() }
 func (l *leader) Alarms() *apply.Alarms     { return l.m.Alarms }
+func (l *leader) DataBytes() int64          { return l.dataBytes }
 func (l *leader) Copied() uint64            { return l.copied }
 func (l *leader) CompactedRevision() int64  { return l.compacted() }
 func (l *leader) HashKV(ctx context.Context, rev int64) (*rpcpb.HashKVResponse, error) {
@@ -289,10 +291,6 @@ func TestRowsAtTheLastRevision(t *testing.T) {
 	})
 }
 
-type dataOf int64
-
-func (d dataOf) DataBytes() int64 { return int64(d) }
-
 // With a compaction in each minute, the size of the data decides how many there are in a day.
 func TestLargeComparisonsAreRare(t *testing.T) {
 	testenv.SkipLong(t)
@@ -302,7 +300,7 @@ func TestLargeComparisonsAreRare(t *testing.T) {
 			l := newLeader(t, dir)
 			defer l.m.Close()
 			l.peers.rows = map[uint64]uint32{2: 7, 3: 7}
-			l.c.CompactInterval, l.c.Data = time.Minute, dataOf(size)
+			l.c.CompactInterval, l.dataBytes = time.Minute, size
 			l.compacted = func() int64 { return time.Now().Unix() }
 			ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour+30*time.Second)
 			defer cancel()

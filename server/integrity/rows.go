@@ -72,10 +72,7 @@ func (c *Checker) RunRows(ctx context.Context) error {
 
 // rest returns the least time before a compaction causes another comparison.
 func (c *Checker) rest() time.Duration {
-	if c.Data == nil {
-		return 0
-	}
-	return time.Duration(c.Data.DataBytes()/1e6) * restPerMB
+	return time.Duration(c.Member.DataBytes()/1e6) * restPerMB
 }
 
 // Initial compares the rows of this member with those of the others. If they differ from those of the

@@ -9,7 +9,6 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/server/health"
 )
@@ -17,11 +16,10 @@ import (
 // State is the part of a member's state that decides whether it can answer calls. All methods
 // return at once. Any goroutine may call them.
 type State interface {
-	Leader() uint64            // id of the leader, 0 if none is known
-	IsLearner() bool           // whether this member has no vote
-	ClusterVersion() string    // "" if none was set yet
-	FormatLevel() member.Level // format level of the cluster
-	Origin() uint64            // origin of the cluster, 0 if it is unknown
+	Leader() uint64         // id of the leader, 0 if none is known
+	IsLearner() bool        // whether this member has no vote
+	ClusterVersion() string // "" if none was set yet
+	Origin() uint64         // origin of the cluster, 0 if it is unknown
 	// AwaitLeader is like Leader, but waits for a transfer of the leadership.
 	AwaitLeader(ctx context.Context) uint64
 	// Health returns the condition of this member.

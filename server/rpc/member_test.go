@@ -29,7 +29,6 @@ import (
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/health"
@@ -132,7 +131,6 @@ func (n *testMember) IsLearner() bool   { return n.learner.Load() }
 
 func (n *testMember) ClusterVersion() string { return *n.version.Load() }
 
-func (n *testMember) FormatLevel() member.Level                     { return 0 }
 func (n *testMember) Origin() uint64                                { return 0 }
 func (n *testMember) AwaitLeader(context.Context) uint64            { return n.Leader() }
 func (n *testMember) Health() health.State                          { return health.State{} }

@@ -1,7 +1,6 @@
 package space
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -15,6 +14,8 @@ import (
 )
 
 const (
+	// defragCheck is the time between two checks whether most of the file is free.
+	defragCheck = 5 * time.Minute
 	// replacementCheck is the interval of checks whether a received data file is installed.
 	replacementCheck = 20 * time.Millisecond
 	// progressInterval is the time between two lines about the progress of a defragmentation.
@@ -30,10 +31,8 @@ type File interface {
 
 // DefragOptions configure a Defragmenter.
 type DefragOptions struct {
-	File    func() File // returns the current data file
-	AtStart int64       // free bytes above which Run begins with a defragmentation; 0 = never
-	// Interval is the time between two checks whether most of the file is free. The default is 5 min.
-	Interval time.Duration
+	File     func() File     // returns the current data file
+	AtStart  int64           // free bytes above which Run begins with a defragmentation; 0 = never
 	Ending   <-chan struct{} // closed when the member begins to end
 	Pacer    *pace.Pacer
 	Inflight prometheus.Gauge
@@ -51,7 +50,6 @@ type Defragmenter struct {
 
 // NewDefragmenter returns a Defragmenter. The caller must call Run.
 func NewDefragmenter(o DefragOptions) *Defragmenter {
-	o.Interval = cmp.Or(o.Interval, 5*time.Minute)
 	return &Defragmenter{o: o, calls: make(chan chan<- error)}
 }
 
@@ -81,7 +79,7 @@ func (d *Defragmenter) Run(ctx context.Context) error {
 	if total, used := d.o.File().Size(); d.o.AtStart > 0 && total-used > d.o.AtStart {
 		_ = d.defragment(ctx) // it has logged its error, and the member can do without
 	}
-	tick := time.NewTicker(d.o.Interval)
+	tick := time.NewTicker(defragCheck)
 	defer tick.Stop()
 	for {
 		var done chan<- error = make(chan error, 1)

@@ -69,7 +69,7 @@ func TestDefragmentsByItself(t *testing.T) {
 			d, stop := startDefragmenter(t, &file, 0)
 			reg := prometheus.NewRegistry()
 			reg.MustRegister(d.o.Inflight)
-			time.Sleep(d.o.Interval + time.Second)
+			time.Sleep(defragCheck + time.Second)
 			all, err := reg.Gather()
 			if err != nil {
 				t.Fatal(err)
