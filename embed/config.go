@@ -14,6 +14,10 @@ import (
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/pkg/userfile"
 	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server"
+	"github.com/coordd/coordd/server/access"
+	"github.com/coordd/coordd/server/rpc"
 )
 
 // Config is the configuration of a node. Create one with [NewConfig], or with [Load] from flags,
@@ -338,34 +342,34 @@ const (
 func NewConfig() *Config {
 	return &Config{
 		Name:               DefaultName,
-		Heartbeat:          100 * time.Millisecond,
-		ElectionTimeout:    time.Second,
+		Heartbeat:          server.DefaultTick,
+		ElectionTimeout:    server.DefaultElectionTicks * server.DefaultTick,
 		InitialTickAdvance: true,
 		PreVote:            true,
 
 		MaxConcurrentStreams: 1<<32 - 1,
-		KeepAliveMinTime:     5 * time.Second,
-		KeepAliveInterval:    2 * time.Hour,
-		KeepAliveTimeout:     20 * time.Second,
+		KeepAliveMinTime:     protocol.DefaultKeepaliveMinTime,
+		KeepAliveInterval:    protocol.DefaultKeepaliveInterval,
+		KeepAliveTimeout:     protocol.DefaultKeepaliveTimeout,
 		RaftReadTimeout:      5 * time.Second,
 		RaftWriteTimeout:     5 * time.Second,
 		EnableGateway:        true,
 		Console:              consoleReadWrite,
 
-		SnapshotCount:        10_000,
-		CatchUpEntries:       5_000,
+		SnapshotCount:        server.DefaultSnapshotCount,
+		CatchUpEntries:       raftnode.DefaultCatchUpEntries,
 		MaxWALs:              5,
-		MaxTxnOps:            128,
-		MaxTxnKeys:           500_000,
+		MaxTxnOps:            rpc.DefaultMaxTxnOps,
+		MaxTxnKeys:           server.DefaultMaxTxnKeys,
 		MaxRequestBytes:      protocol.DefaultRequestBytes,
-		MaxAllResponseBytes:  defaultResponseBytes,
-		MaxClientCalls:       30_000,
+		MaxAllResponseBytes:  rpc.DefaultMaxAllResponseBytes,
+		MaxClientCalls:       rpc.DefaultMaxClientCalls,
 		MaxClientRequestRate: 128 << 20,
 
 		ClusterState:        "new",
 		ClusterToken:        "etcd-cluster",
 		StrictReconfigCheck: true,
-		MaxLearners:         1,
+		MaxLearners:         server.DefaultMaxLearners,
 		Discovery: DiscoveryOptions{
 			DialTimeout:       2 * time.Second,
 			RequestTimeout:    5 * time.Second,
@@ -378,8 +382,8 @@ func NewConfig() *Config {
 		SelfSignedYears: 1,
 		TLSMinVersion:   "TLS1.2",
 		AuthToken:       "simple",
-		AuthTokenTTL:    300,
-		BcryptCost:      10,
+		AuthTokenTTL:    uint(access.DefaultTokenTTL / time.Second),
+		BcryptCost:      access.DefaultBcryptCost,
 
 		Audit: AuditOptions{Writes: 1, MaxSize: 100, MaxBackups: 10},
 		Log: LogOptions{
@@ -396,10 +400,10 @@ func NewConfig() *Config {
 
 		AutoCompactionMode:      "periodic",
 		AutoCompactionRetention: "0",
-		CompactHashCheckTime:    time.Minute,
-		DowngradeCheckTime:      5 * time.Second,
-		WarnApply:               100 * time.Millisecond,
-		WarnRequest:             300 * time.Millisecond,
+		CompactHashCheckTime:    server.DefaultCompactCheck,
+		DowngradeCheckTime:      server.DefaultVersionInterval,
+		WarnApply:               server.DefaultWarnApply,
+		WarnRequest:             rpc.DefaultWarnUnary,
 	}
 }
 

@@ -1,14 +1,13 @@
 package embed
 
-// defaultResponseBytes is the default of Config.MaxAllResponseBytes.
-const defaultResponseBytes = 256 << 20
+import "github.com/coordd/coordd/server/rpc"
 
 // responseBytes returns the memory for all responses. The default shrinks to a fifth of the member's memory.
 func (c *Config) responseBytes() uint {
-	if c.MemoryBytes == 0 || c.MaxAllResponseBytes != defaultResponseBytes {
+	if c.MemoryBytes == 0 || c.MaxAllResponseBytes != rpc.DefaultMaxAllResponseBytes {
 		return c.MaxAllResponseBytes
 	}
-	return max(uint(min(c.MemoryBytes/5, defaultResponseBytes)), c.MaxResponseBytes, 4*c.MaxRequestBytes)
+	return max(uint(min(c.MemoryBytes/5, rpc.DefaultMaxAllResponseBytes)), c.MaxResponseBytes, 4*c.MaxRequestBytes)
 }
 
 // SetMemoryBytes changes Config.MemoryBytes for the writes in progress and for responses. The queues of Raft and the

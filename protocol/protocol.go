@@ -38,6 +38,13 @@ const (
 	MaxMetadataBytes = 16 << 10 // they stay in memory while the call is open; the largest part is the token
 )
 
+// The defaults for the pings between a client and a member or the gRPC proxy. They are etcd's.
+const (
+	DefaultKeepaliveMinTime  = 5 * time.Second  // minimum interval of a client's pings
+	DefaultKeepaliveInterval = 2 * time.Hour    // time without activity after which a server pings a client
+	DefaultKeepaliveTimeout  = 20 * time.Second // time in which the client must answer that ping
+)
+
 // RequestTimeout returns the time limit of a request in a member with an election timeout.
 func RequestTimeout(election time.Duration) time.Duration { return 5*time.Second + 2*election }
 

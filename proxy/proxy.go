@@ -99,9 +99,9 @@ func New(cfg Config) (*Proxy, error) {
 	cfg.MaxBehindBytes = cmp.Or(cfg.MaxBehindBytes, 16<<20)
 	cfg.MaxRequestBytes = cmp.Or(cfg.MaxRequestBytes, protocol.DefaultRequestBytes)
 	cfg.MaxConcurrentStreams = cmp.Or(cfg.MaxConcurrentStreams, math.MaxUint32)
-	cfg.KeepaliveMinTime = cmp.Or(cfg.KeepaliveMinTime, 5*time.Second)
-	cfg.KeepaliveInterval = cmp.Or(cfg.KeepaliveInterval, 2*time.Hour)
-	cfg.KeepaliveTimeout = cmp.Or(cfg.KeepaliveTimeout, 20*time.Second)
+	cfg.KeepaliveMinTime = cmp.Or(cfg.KeepaliveMinTime, protocol.DefaultKeepaliveMinTime)
+	cfg.KeepaliveInterval = cmp.Or(cfg.KeepaliveInterval, protocol.DefaultKeepaliveInterval)
+	cfg.KeepaliveTimeout = cmp.Or(cfg.KeepaliveTimeout, protocol.DefaultKeepaliveTimeout)
 	retry := client.DefaultRetryPolicy()
 	retry.MaxAttempts = maxAttempts
 	cfg.Client = append([]client.Option{

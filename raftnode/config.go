@@ -116,6 +116,9 @@ type Config struct {
 	Logger *zap.Logger // nil = none
 }
 
+// DefaultCatchUpEntries is the default of Config.CatchUpEntries.
+const DefaultCatchUpEntries = 5_000
+
 // NoCatchUp is a value of Config.CatchUpEntries. It makes Compact drop all entries up to its index, except
 // those after a snapshot, until its receiver has caught up.
 const NoCatchUp = ^uint64(0)
@@ -129,7 +132,7 @@ func (c Config) withDefaults() Config {
 	c.MaxApplyingBytes = cmp.Or(c.MaxApplyingBytes, 16<<20)
 	c.MaxUnapplied = cmp.Or(c.MaxUnapplied, 10_000)
 	c.MaxInboxBytes = cmp.Or(c.MaxInboxBytes, 64<<20)
-	c.CatchUpEntries = cmp.Or(c.CatchUpEntries, 5_000)
+	c.CatchUpEntries = cmp.Or(c.CatchUpEntries, DefaultCatchUpEntries)
 	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 16<<20)
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 256<<20)
 	c.MaxLagBytes = cmp.Or(c.MaxLagBytes, 128<<20)

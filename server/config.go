@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/protocol"
+	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/recovery/order"
 	"github.com/coordd/coordd/server/backup"
 	"github.com/coordd/coordd/server/integrity"
@@ -210,6 +211,18 @@ type Config struct {
 	realWALDir  string // WALDir without symbolic links; set by anchored
 }
 
+// The defaults of the fields of Config that package embed also shows as the defaults of flags.
+const (
+	DefaultTick            = 100 * time.Millisecond
+	DefaultElectionTicks   = 10
+	DefaultSnapshotCount   = 10_000
+	DefaultMaxTxnKeys      = 500_000
+	DefaultMaxLearners     = 1
+	DefaultVersionInterval = 5 * time.Second
+	DefaultCompactCheck    = time.Minute
+	DefaultWarnApply       = 100 * time.Millisecond
+)
+
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
 type tuning struct {
 	standing func() (quarantined, split string) // replaces what the member has decided about its cluster
@@ -225,18 +238,18 @@ func (c Config) withDefaults() Config {
 	c.pacer = new(pace.Pacer)
 	c.flushes = new(leader.Flushes)
 	c.Version = cmp.Or(c.Version, APIVersion)
-	c.VersionInterval = cmp.Or(c.VersionInterval, 5*time.Second)
-	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
-	c.ElectionTicks = cmp.Or(c.ElectionTicks, 10)
-	c.SnapshotCount = cmp.Or(c.SnapshotCount, 10_000)
-	c.CatchUpEntries = cmp.Or(c.CatchUpEntries, defaultCatchUp)
+	c.VersionInterval = cmp.Or(c.VersionInterval, DefaultVersionInterval)
+	c.Tick = cmp.Or(c.Tick, DefaultTick)
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, DefaultElectionTicks)
+	c.SnapshotCount = cmp.Or(c.SnapshotCount, DefaultSnapshotCount)
+	c.CatchUpEntries = cmp.Or(c.CatchUpEntries, raftnode.DefaultCatchUpEntries)
 	c.QuotaBytes = cmp.Or(c.QuotaBytes, 2<<30)
 	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, protocol.DefaultRequestBytes)
-	c.MaxTxnKeys = min(cmp.Or(c.MaxTxnKeys, 500_000), math.MaxInt32)
-	c.MaxLearners = cmp.Or(c.MaxLearners, 1)
+	c.MaxTxnKeys = min(cmp.Or(c.MaxTxnKeys, DefaultMaxTxnKeys), math.MaxInt32)
+	c.MaxLearners = cmp.Or(c.MaxLearners, DefaultMaxLearners)
 	c.CompactionBatch = cmp.Or(c.CompactionBatch, 1000)
-	c.CompactCheck = cmp.Or(c.CompactCheck, time.Minute)
-	c.WarnApply = cmp.Or(c.WarnApply, 100*time.Millisecond)
+	c.CompactCheck = cmp.Or(c.CompactCheck, DefaultCompactCheck)
+	c.WarnApply = cmp.Or(c.WarnApply, DefaultWarnApply)
 	if c.CommitBy == nil {
 		c.CommitBy = func(write func() error) error { return write() }
 	}

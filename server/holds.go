@@ -15,13 +15,10 @@ import (
 	"github.com/coordd/coordd/server/applyloop"
 )
 
-// defaultCatchUp is the default of Config.CatchUpEntries.
-const defaultCatchUp = 5_000
-
 // holdsWhileDown reports whether entries are held for members that are down. An operator who has lowered
 // CatchUpEntries wants a short log, for example to test snapshots.
 func (c Config) holdsWhileDown() bool {
-	return c.HoldWhileDown || c.CatchUpEntries >= defaultCatchUp && c.CatchUpEntries != raftnode.NoCatchUp
+	return c.HoldWhileDown || c.CatchUpEntries >= raftnode.DefaultCatchUpEntries && c.CatchUpEntries != raftnode.NoCatchUp
 }
 
 // dataBytes returns the size of the live data.

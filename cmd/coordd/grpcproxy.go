@@ -144,9 +144,9 @@ func (o *grpcProxyFlags) register(f *pflag.FlagSet) {
 	f.IntVar(&o.cfg.MaxRequestBytes, "max-send-bytes", protocol.DefaultRequestBytes, "maximum size of a request, in bytes")
 	f.IntVar(&o.maxReceive, "max-recv-bytes", math.MaxInt32, "maximum size of a response of a member, in bytes")
 	f.Uint32Var(&o.cfg.MaxConcurrentStreams, "max-concurrent-streams", math.MaxUint32, "maximum number of simultaneous calls per connection of a client")
-	f.DurationVar(&o.cfg.KeepaliveMinTime, "grpc-keepalive-min-time", 5*time.Second, "minimum interval of a client's pings; more frequent ones end the connection")
-	f.DurationVar(&o.cfg.KeepaliveInterval, "grpc-keepalive-interval", 2*time.Hour, "time without activity after which the proxy pings a client")
-	f.DurationVar(&o.cfg.KeepaliveTimeout, "grpc-keepalive-timeout", 20*time.Second, "time in which a client must answer a ping")
+	f.DurationVar(&o.cfg.KeepaliveMinTime, "grpc-keepalive-min-time", protocol.DefaultKeepaliveMinTime, "minimum interval of a client's pings; more frequent ones end the connection")
+	f.DurationVar(&o.cfg.KeepaliveInterval, "grpc-keepalive-interval", protocol.DefaultKeepaliveInterval, "time without activity after which the proxy pings a client")
+	f.DurationVar(&o.cfg.KeepaliveTimeout, "grpc-keepalive-timeout", protocol.DefaultKeepaliveTimeout, "time in which a client must answer a ping")
 
 	f.String("experimental-leasing-prefix", "", "without effect: the proxy caches reads without leases")
 	f.Bool("experimental-serializable-ordering", false, "without effect: no client gets an older answer than before")

@@ -14,6 +14,12 @@ import (
 	"github.com/coordd/coordd/auth"
 )
 
+// The defaults of the fields of Options.
+const (
+	DefaultTokenTTL   = 300 * time.Second
+	DefaultBcryptCost = 10
+)
+
 // Member has the methods of a running member that this package needs. If it also has the method Origin() uint64,
 // JSON Web Tokens are valid only in the cluster with that origin.
 type Member interface {
@@ -60,8 +66,8 @@ type Access struct {
 
 // New returns an Access. It returns an error if the options of the tokens are invalid.
 func New(o Options) (*Access, error) {
-	o.TokenTTL = cmp.Or(o.TokenTTL, 300*time.Second)
-	o.BcryptCost = cmp.Or(o.BcryptCost, 10)
+	o.TokenTTL = cmp.Or(o.TokenTTL, DefaultTokenTTL)
+	o.BcryptCost = cmp.Or(o.BcryptCost, DefaultBcryptCost)
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	a := &Access{o: o, passwords: newPasswords(o.BcryptCost, o.Logger), enabled: o.Member.Users().Enabled}
 	kind, jwtOptions, err := parseTokens(o.Tokens)

@@ -79,18 +79,26 @@ type Config struct {
 	Trace            trace.Start           // nil = none
 }
 
+// The defaults of the fields of Config that package embed also shows as the defaults of flags.
+const (
+	DefaultMaxTxnOps           = 128
+	DefaultMaxAllResponseBytes = 256 << 20
+	DefaultMaxClientCalls      = 30_000
+	DefaultWarnUnary           = 300 * time.Millisecond
+)
+
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, time.Second)
 	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, protocol.DefaultRequestBytes)
-	c.MaxTxnOps = cmp.Or(c.MaxTxnOps, 128)
-	c.MaxAllResponseBytes = cmp.Or(c.MaxAllResponseBytes, 256<<20)
-	c.MaxClientCalls = cmp.Or(c.MaxClientCalls, 30_000)
+	c.MaxTxnOps = cmp.Or(c.MaxTxnOps, DefaultMaxTxnOps)
+	c.MaxAllResponseBytes = cmp.Or(c.MaxAllResponseBytes, DefaultMaxAllResponseBytes)
+	c.MaxClientCalls = cmp.Or(c.MaxClientCalls, DefaultMaxClientCalls)
 	c.MaxConcurrentStreams = cmp.Or(c.MaxConcurrentStreams, math.MaxUint32)
-	c.KeepaliveMinTime = cmp.Or(c.KeepaliveMinTime, 5*time.Second)
-	c.KeepaliveInterval = cmp.Or(c.KeepaliveInterval, 2*time.Hour)
-	c.KeepaliveTimeout = cmp.Or(c.KeepaliveTimeout, 20*time.Second)
-	c.WarnUnary = cmp.Or(c.WarnUnary, 300*time.Millisecond)
+	c.KeepaliveMinTime = cmp.Or(c.KeepaliveMinTime, protocol.DefaultKeepaliveMinTime)
+	c.KeepaliveInterval = cmp.Or(c.KeepaliveInterval, protocol.DefaultKeepaliveInterval)
+	c.KeepaliveTimeout = cmp.Or(c.KeepaliveTimeout, protocol.DefaultKeepaliveTimeout)
+	c.WarnUnary = cmp.Or(c.WarnUnary, DefaultWarnUnary)
 	if c.Registerer == nil {
 		c.Registerer = prometheus.NewRegistry()
 	}
