@@ -99,7 +99,6 @@ func (n *Node) servicesConfig(m *server.Node) rpc.Config {
 		Credentials:          m.Access(),
 		Hub:                  m.Hub(),
 		ElectionTimeout:      c.ElectionTimeout,
-		MaxRequestBytes:      c.MaxRequestBytes,
 		MaxTxnOps:            c.MaxTxnOps,
 		MaxResponseBytes:     c.MaxResponseBytes,
 		MaxAllResponseBytes:  c.responseBytes(),

@@ -176,7 +176,7 @@ func testChecks(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConn
 
 // TestTooLarge checks that gRPC refuses requests far above the limit.
 func TestTooLarge(t *testing.T) {
-	s := serve(t, func(c *Config) { c.MaxRequestBytes = 1000 })
+	s := serve(t, func(c *Config) { limitRequests(c, 1000) })
 	kv := services.NewKVClient(s.conn)
 	if _, err := kv.Put(with(t), &rpcpb.PutRequest{Key: []byte("k"), Value: make([]byte, protocol.RequestOverhead)}); err != nil {
 		t.Errorf("below the limit of the transport: %v", err)

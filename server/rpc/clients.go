@@ -14,7 +14,6 @@ import (
 
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/pkg/transport"
-	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -80,7 +79,7 @@ func newClients(cfg *Config) (*clients, error) {
 		all:     map[string]*client{},
 	}
 	c.burst = max(int(requestBurst.Seconds()*float64(cfg.MaxClientRequestRate)),
-		int(cfg.MaxRequestBytes)+protocol.RequestOverhead)
+		cfg.maxMessageBytes())
 	var err error
 	c.refused, err = newRefused(cfg.Registerer)
 	return c, err

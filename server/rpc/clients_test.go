@@ -27,6 +27,7 @@ func from(t *testing.T, address string) context.Context {
 
 func newTestClients(t *testing.T, cfg Config) *clients {
 	t.Helper()
+	cfg.Node = new(testMember)
 	cfg = cfg.withDefaults()
 	c, err := newClients(&cfg)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/protocol"
 )
 
 const (
@@ -50,7 +49,7 @@ func newIntake(c *Config, refused func()) *intake {
 	if c.MemoryBytes == 0 {
 		return nil
 	}
-	largest := int64(c.MaxRequestBytes) + protocol.RequestOverhead
+	largest := int64(c.maxMessageBytes())
 	return &intake{
 		room:       semaphore.NewWeighted(max(c.MemoryBytes/16, 2*largest)),
 		largest:    largest,

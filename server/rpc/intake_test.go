@@ -30,7 +30,7 @@ func TestIntake(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var running, refused, counted atomic.Int32
-				in, end := newIntake(&Config{MemoryBytes: 64 << 20, MaxRequestBytes: 1536 << 10}, func() { counted.Add(1) }), make(chan struct{})
+				in, end := newIntake(&Config{Node: new(testMember), MemoryBytes: 64 << 20}, func() { counted.Add(1) }), make(chan struct{})
 				handler := only(in).limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 					running.Add(1)
 					err := dec(new(rpcpb.PutRequest))
@@ -71,7 +71,7 @@ func TestIntake(t *testing.T) {
 // Requests that do not arrive let others pass, as long as they fit into the memory for waiting.
 func TestIntakeOfLateRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		in, arrive := newIntake(&Config{MemoryBytes: 64 << 20, MaxRequestBytes: 1536 << 10}, func() {}), make(chan struct{})
+		in, arrive := newIntake(&Config{Node: new(testMember), MemoryBytes: 64 << 20}, func() {}), make(chan struct{})
 		var reading atomic.Int32
 		handler := only(in).limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 			reading.Add(1)

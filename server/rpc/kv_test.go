@@ -176,7 +176,7 @@ func gather(stream grpc.ServerStreamingClient[rpcpb.RangeStreamResponse], err er
 
 // TestRangeStreamMerges compares the merged messages of streams with the response of Range.
 func TestRangeStreamMerges(t *testing.T) {
-	s := serve(t, func(c *Config) { c.MaxRequestBytes = 4000 }) // chunks both grow and shrink
+	s := serve(t, func(c *Config) { limitRequests(c, 4000) }) // chunks both grow and shrink
 	fill(t, s.testMember)
 	kv := services.NewKVClient(s.conn)
 	rapid.Check(t, func(rt *rapid.T) {
@@ -196,7 +196,7 @@ func TestRangeStreamMerges(t *testing.T) {
 // TestSortedStream checks that a sorting stream has each key once, in order, in messages of about
 // the intended size.
 func TestSortedStream(t *testing.T) {
-	s := serve(t, func(c *Config) { c.MaxRequestBytes = 10_000; c.MaxResponseBytes = 1 << 20 })
+	s := serve(t, func(c *Config) { limitRequests(c, 10_000); c.MaxResponseBytes = 1 << 20 })
 	for i := range 200 {
 		s.mustPut(t, fmt.Sprintf("k%03d", i), fmt.Sprintf("%03d%s", i*77%200, make([]byte, 1000)))
 	}
@@ -225,7 +225,7 @@ func TestSortedStream(t *testing.T) {
 
 // TestRangeStreamChunks checks the number of keys per message.
 func TestRangeStreamChunks(t *testing.T) {
-	s := serve(t, func(c *Config) { c.MaxRequestBytes = 10_000 })
+	s := serve(t, func(c *Config) { limitRequests(c, 10_000) })
 	for i := range 100 {
 		s.mustPut(t, fmt.Sprintf("a%03d", i), string(make([]byte, 20)))
 		s.mustPut(t, fmt.Sprintf("b%03d", i), string(make([]byte, 3000)))

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -31,6 +32,7 @@ import (
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/query"
+	"github.com/coordd/coordd/protocol"
 	"github.com/coordd/coordd/server/health"
 	"github.com/coordd/coordd/watch"
 )
@@ -67,6 +69,8 @@ type testMember struct {
 	onRange func(*rpcpb.RangeRequest) error
 	members []*rpcpb.Member
 	moved   uint64
+
+	maxRequestBytes uint // 0 = the default
 }
 
 const (
@@ -93,6 +97,13 @@ func newTestMember(t testing.TB) *testMember {
 	})
 	return n
 }
+
+func (n *testMember) MaxRequestBytes() uint {
+	return cmp.Or(n.maxRequestBytes, protocol.DefaultRequestBytes)
+}
+
+// limitRequests sets the request limit of the testMember in c.
+func limitRequests(c *Config, bytes uint) { c.Node.(*testMember).maxRequestBytes = bytes }
 
 // do applies a request as the next entry.
 func (n *testMember) do(r *requestpb.InternalRaftRequest) (any, error) {

@@ -41,6 +41,8 @@ type Node interface {
 	History
 	Quotas
 	Reports
+	// MaxRequestBytes returns the maximum size of an encoded request.
+	MaxRequestBytes() uint
 }
 
 // Config has the dependencies and settings of the services. Node, Leases, Hub and Credentials are
@@ -51,7 +53,6 @@ type Config struct {
 	Credentials     Credentials   // verifies who calls
 	Hub             *watch.Hub    // watch hub of the node
 	ElectionTimeout time.Duration // election timeout of the node; 0 = 1 s
-	MaxRequestBytes uint          // maximum size of an encoded request; 0 = 1.5 MiB
 	MaxTxnOps       uint          // maximum number of operations in one list of a transaction; 0 = 128
 
 	// MaxResponseBytes bounds the memory of one response; 0 = 128 MiB, but 2 GiB for one single range
@@ -90,7 +91,6 @@ const (
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, time.Second)
-	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, protocol.DefaultRequestBytes)
 	c.MaxTxnOps = cmp.Or(c.MaxTxnOps, DefaultMaxTxnOps)
 	c.MaxAllResponseBytes = cmp.Or(c.MaxAllResponseBytes, DefaultMaxAllResponseBytes)
 	c.MaxClientCalls = cmp.Or(c.MaxClientCalls, DefaultMaxClientCalls)
@@ -104,6 +104,11 @@ func (c Config) withDefaults() Config {
 	}
 	c.Logger = cmp.Or(c.Logger, zap.NewNop())
 	return c
+}
+
+// maxMessageBytes returns the size of the largest request that a transport accepts.
+func (c *Config) maxMessageBytes() int {
+	return int(c.Node.MaxRequestBytes()) + protocol.RequestOverhead
 }
 
 // Services are the services of one member. Their goroutines end with the calls that they serve,
@@ -170,7 +175,7 @@ func New(cfg Config) (*Services, error) {
 		return nil, err
 	}
 	s := &Services{
-		KV: newKV(n, n, answers, int(cfg.MaxTxnOps), int(cfg.MaxRequestBytes)),
+		KV: newKV(n, n, answers, int(cfg.MaxTxnOps), int(n.MaxRequestBytes())),
 		Watch: newWatch(WatchOptions{
 			Hub:    cfg.Hub,
 			Logger: cfg.Logger,
@@ -344,7 +349,7 @@ func (s *Services) transport() []grpc.ServerOption {
 		grpc.Creds(s.TrackConnections(insecure.NewCredentials())),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.ForceServerCodecV2(meteredCodec{m: s.metrics}),
-		grpc.MaxRecvMsgSize(int(s.cfg.MaxRequestBytes) + protocol.RequestOverhead),
+		grpc.MaxRecvMsgSize(s.cfg.maxMessageBytes()),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxHeaderListSize(protocol.MaxMetadataBytes),
 		grpc.MaxConcurrentStreams(s.cfg.MaxConcurrentStreams),
