@@ -18,7 +18,7 @@ import (
 // LeaseKeepAlive asks the leader, member to, to renew leases.
 //
 // Like the calls below, it fails at once with codes.Unavailable if the member cannot be reached,
-// and with an error that wraps ErrUnknownMember if the member is unknown. Like LeaseTimeToLive and Promote, it
+// and with an error that wraps errUnknownMember if the member is unknown. Like LeaseTimeToLive and Promote, it
 // returns an [errs.Refusal] if the member refuses this one. Other errors come from the member's Service.
 func (t *Transport) LeaseKeepAlive(
 	ctx context.Context,
@@ -80,7 +80,7 @@ func call[Req, Resp any](ctx context.Context, t *Transport, to uint64, req Req,
 	var none Resp
 	r := (*t.remotes.Load())[to]
 	if r == nil {
-		return none, fmt.Errorf("%w: %x", ErrUnknownMember, to)
+		return none, fmt.Errorf("%w: %x", errUnknownMember, to)
 	}
 	client, conn, err := r.client()
 	if err != nil {

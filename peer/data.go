@@ -24,7 +24,7 @@ func (t *Transport) Data(
 ) (err error) {
 	r := (*t.remotes.Load())[to]
 	if r == nil {
-		return fmt.Errorf("%w: %x", ErrUnknownMember, to)
+		return fmt.Errorf("%w: %x", errUnknownMember, to)
 	}
 	client, conn, err := r.client()
 	if err != nil {

@@ -69,7 +69,7 @@ func TestData(t *testing.T) {
 	if _, err := fetch(3, 11, nil); status.Code(err) != codes.Unimplemented {
 		t.Errorf("a member without a file: %v", err)
 	}
-	if _, err := fetch(4, 11, nil); !errors.Is(err, ErrUnknownMember) {
+	if _, err := fetch(4, 11, nil); !errors.Is(err, errUnknownMember) {
 		t.Errorf("an unknown member: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 func (t *Transport) TryTLS(ctx context.Context, id uint64) (known bool, err error) {
 	r := (*t.remotes.Load())[id]
 	if r == nil {
-		return false, ErrUnknownMember
+		return false, errUnknownMember
 	}
 	r.mu.Lock()
 	way := r.route

@@ -229,7 +229,7 @@ func (r *remote) client() (services.PeerClient, *link, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped {
-		return nil, nil, fmt.Errorf("%w: %x", ErrUnknownMember, r.id)
+		return nil, nil, fmt.Errorf("%w: %x", errUnknownMember, r.id)
 	}
 	if r.bulk == nil {
 		to := r.route

@@ -286,7 +286,7 @@ func TestNoReversal(t *testing.T) {
 	for name, option := range map[string]options{
 		"no URLs":     func(c *Config) { c.URLs = nil },
 		"turned off":  func(c *Config) { c.NoCallbacks = true },
-		"removed":     func(c *Config) { c.Admit = func(uint64) error { return ErrUnknownMember } },
+		"removed":     func(c *Config) { c.Admit = func(uint64) error { return errUnknownMember } },
 		"foreign TLS": advertising("https://b:1"),
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -24,8 +24,8 @@ import (
 	"github.com/coordd/coordd/pkg/transport"
 )
 
-// ErrUnknownMember is wrapped by the errors of calls to an unknown member.
-var ErrUnknownMember = errors.New("peer: unknown member")
+// errUnknownMember is wrapped by the errors of calls to an unknown member.
+var errUnknownMember = errors.New("peer: unknown member")
 
 // Transport is a member's end of the peer network. See the package comment. Its methods may be
 // called from any goroutine.

@@ -168,7 +168,7 @@ func TestURLs(t *testing.T) {
 	if err := a.tr.SetMembers(map[uint64][]string{1: {a.url()}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.tr.Info(t.Context(), 2, &peerpb.InfoRequest{}); !errors.Is(err, ErrUnknownMember) {
+	if _, err := a.tr.Info(t.Context(), 2, &peerpb.InfoRequest{}); !errors.Is(err, errUnknownMember) {
 		t.Errorf("a call to a removed member: %v", err)
 	}
 	a.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0), snapMessage(1, 2, 1)})

@@ -262,7 +262,7 @@ func TestBusyAndCancel(t *testing.T) {
 	go func() { done <- s.Save(ctx, Header{testPos, int64(len(data))}, pr) }()
 	_, err := pw.Write(data[:10])
 	must.OK(t, err)
-	if _, err := receive(t, s, testPos, data); !errors.Is(err, ErrBusy) {
+	if _, err := receive(t, s, testPos, data); !errors.Is(err, errBusy) {
 		t.Errorf("a second one at once: %v", err)
 	}
 	must.OK(t, s.Purge(keepNone))

@@ -23,8 +23,8 @@ import (
 var (
 	// ErrNotFound means that the store has no snapshot at that index.
 	ErrNotFound = errors.New("snapshot not found")
-	// ErrBusy means that the snapshot of this index is in use, see [Store.Save].
-	ErrBusy = errors.New("a snapshot of this index is in use")
+	// errBusy means that the snapshot of this index is in use, see [Store.Save].
+	errBusy = errors.New("a snapshot of this index is in use")
 )
 
 const (
@@ -120,7 +120,7 @@ func (s *Store) syncFile(f vfs.File) error {
 // replaces a snapshot of the same index.
 //
 // The index is in use from the beginning, and after success until [Store.Done] is called. Meanwhile
-// Purge keeps the snapshot, and Save returns ErrBusy for the same index.
+// Purge keeps the snapshot, and Save returns errBusy for the same index.
 //
 // It stops between two chunks when ctx ends. To interrupt a blocked read, close the
 // source of r. Save first allocates the space for the whole file, so a full disk
@@ -143,7 +143,7 @@ func (s *Store) claim(index uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, busy := s.inUse[index]; busy {
-		return fmt.Errorf("snap: index %d: %w: wait until it is installed or refused", index, ErrBusy)
+		return fmt.Errorf("snap: index %d: %w: wait until it is installed or refused", index, errBusy)
 	}
 	s.inUse[index] = struct{}{}
 	return nil

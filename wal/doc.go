@@ -41,7 +41,7 @@
 // acknowledged append is lost. The member must be restarted, and [Open] finds out what is there.
 // There are two exceptions, before anything is written to a new segment: if it could not be
 // prepared for lack of disk space, it is created again, and a lack of file descriptors is waited
-// for. Invalid arguments ([ErrNotContiguous], [ErrTooLarge]) change nothing.
+// for. Invalid arguments (errNotContiguous, errTooLarge) change nothing.
 //
 // # Goroutines and locks
 //

@@ -41,7 +41,7 @@ func wantPoisoned(t testing.TB, l *Log, first error) {
 	if err := l.Close(); !errors.Is(err, first) {
 		t.Errorf("Close says %v, want %v", err, first)
 	}
-	if err := l.Append(nil, entries(1, 1, 1, 1), true); err != ErrClosed {
+	if err := l.Append(nil, entries(1, 1, 1, 1), true); err != errClosed {
 		t.Errorf("after Close: %v", err)
 	}
 }

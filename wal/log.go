@@ -31,15 +31,15 @@ var (
 	ErrInUse = errors.New("write-ahead log is in use by another process")
 	// ErrExists is returned by Create when the directory already contains a log.
 	ErrExists = errors.New("write-ahead log exists already")
-	// ErrNotContiguous is returned by Append for entries that are not
+	// errNotContiguous is returned by Append for entries that are not
 	// consecutive, would leave a gap after the last one, or are not after the
 	// position of the last Reset. Nothing was written, and the log stays usable.
-	ErrNotContiguous = errors.New("entries do not follow the log")
-	// ErrTooLarge is returned by Append for more than 1 GiB at once. Nothing was
+	errNotContiguous = errors.New("entries do not follow the log")
+	// errTooLarge is returned by Append for more than 1 GiB at once. Nothing was
 	// written, and the log stays usable.
-	ErrTooLarge = errors.New("append is too large")
-	// ErrClosed is returned after Close.
-	ErrClosed = errors.New("write-ahead log is closed")
+	errTooLarge = errors.New("append is too large")
+	// errClosed is returned after Close.
+	errClosed = errors.New("write-ahead log is closed")
 )
 
 const (
@@ -107,7 +107,7 @@ type Log struct {
 
 	// mu guards everything below.
 	mu     turn
-	err    error // the first failure, or ErrClosed: the log takes no more
+	err    error // the first failure, or errClosed: the log takes no more
 	closed bool  // set with releaseMu held, too
 
 	current segmentInfo
@@ -267,7 +267,7 @@ func (l *Log) checkEntries(ents []*raftpb.Entry) error {
 		index, first := e.GetIndex(), ents[0].GetIndex()
 		if index != first+uint64(i) || index > l.last.Index+uint64(i)+1 || index <= l.floor {
 			return fmt.Errorf("wal: %s: %w: the log ends at index %d and begins after %d, entry %d of the append has index %d",
-				l.dir, ErrNotContiguous, l.last.Index, l.floor, i, index)
+				l.dir, errNotContiguous, l.last.Index, l.floor, i, index)
 		}
 	}
 	return nil
@@ -369,7 +369,7 @@ func (l *Log) Close() error {
 	if err == nil {
 		err = l.syncLocked()
 	}
-	l.err = ErrClosed
+	l.err = errClosed
 	l.yieldSpace()
 	if l.next != nil {
 		if p := <-l.next; p.file != nil {

@@ -172,7 +172,7 @@ func TestWrongEntriesChangeNothing(t *testing.T) {
 		"after a gap": entries(14, 14, 2, 5), "with a gap": gap,
 		"before the reset": entries(10, 11, 2, 5), "no index": {{}},
 	} {
-		if err := l.Append(hard(9, 9, 9), ents, true); !errors.Is(err, ErrNotContiguous) {
+		if err := l.Append(hard(9, 9, 9), ents, true); !errors.Is(err, errNotContiguous) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -25,7 +25,7 @@ func (l *Log) ReleaseHolding(index, from uint64) error {
 	l.releaseMu.Lock()
 	defer l.releaseMu.Unlock()
 	if l.closed {
-		return ErrClosed
+		return errClosed
 	}
 	gently, cancel := context.WithTimeout(context.Background(), gentleFor)
 	defer cancel()

@@ -50,7 +50,7 @@ func (l *Log) addHardState(hard hardState) byte {
 // next segment if it does not fit. With sync set it is durable afterwards.
 func (l *Log) write(flags byte, sync bool) error {
 	if n := len(l.body) - recordHeader; n > maxPayload {
-		return fmt.Errorf("wal: %s: %w: %d bytes, at most %d are allowed", l.dir, ErrTooLarge, n, maxPayload)
+		return fmt.Errorf("wal: %s: %w: %d bytes, at most %d are allowed", l.dir, errTooLarge, n, maxPayload)
 	}
 	l.body = append(l.body, mark)
 	if physicalEnd(l.off, len(l.body)) > l.current.size {

@@ -11,7 +11,7 @@
 //   - By a slot and a sequence number. A slot has one write at a time, so the next write of a slot confirms that
 //     nobody needs the outcome of the one before. The table needs one outcome for each slot, however many writes
 //     there are.
-//   - By an idempotency key, which the client chooses freely. Its outcome stays for [Lifetime].
+//   - By an idempotency key, which the client chooses freely. Its outcome stays for at least 10 minutes.
 //
 // # Invariants
 //

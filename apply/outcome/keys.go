@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// Lifetime is the time for which an idempotency key stays at least.
-	Lifetime = 10 * time.Minute
+	// lifetime is the time for which an idempotency key stays at least.
+	lifetime = 10 * time.Minute
 	// Epoch is the shortest duration of an epoch.
 	Epoch = time.Minute
 	// epochs is the number of whole epochs that a key outlives. One is for clocks that run fast.
-	epochs = uint64(Lifetime/Epoch) + 1
+	epochs = uint64(lifetime/Epoch) + 1
 
 	// keyRoom is the default room for the keys of one user, in bytes. It is enough for about 240,000 of them.
 	keyRoom = 32 << 20

@@ -34,8 +34,8 @@ const (
 	indexBuffer = 64 << 10
 )
 
-// ErrNoIndex is the error of [Backend.ReadIndex] if there is no saved index for the data file.
-var ErrNoIndex = errors.New("no saved index")
+// errNoIndex is the error of [Backend.ReadIndex] if there is no saved index for the data file.
+var errNoIndex = errors.New("no saved index")
 
 var errOtherIndex = errors.New("it is incomplete or belongs to another data file, or another program has changed the data file")
 
@@ -164,13 +164,13 @@ func readIndexHead(r io.Reader) (sizes uint64, err error) {
 // that index, except those that compactions have removed since.
 //
 // decode must expect any bytes, and its result is valid only if ReadIndex returns nil. After
-// another error than [ErrNoIndex], the reason is logged and the saved index is deleted. Only the
+// another error than errNoIndex, the reason is logged and the saved index is deleted. Only the
 // writer may call ReadIndex, before its first commit.
 func (b *Backend) ReadIndex(decode func(r *bufio.Reader) error) error { return b.index.read(decode) }
 
 func (x *savedIndex) read(decode func(r *bufio.Reader) error) error {
 	if !x.current.Load() {
-		return ErrNoIndex
+		return errNoIndex
 	}
 	err := readIndex(x.b.path+indexSuffix, x.opened, decode)
 	if err != nil {

@@ -47,7 +47,7 @@ func newStreamMetrics(to prometheus.Registerer) (*streamMetrics, error) {
 	return m, registered(err)
 }
 
-// sent records a response on a watch stream. See [WatchOptions].OnSend.
+// sent records a response on a watch stream. See watchOptions.OnSend.
 func (m *streamMetrics) sent(events int, progress bool, took time.Duration) {
 	switch {
 	case events > 0:

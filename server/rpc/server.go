@@ -176,7 +176,7 @@ func New(cfg Config) (*Services, error) {
 	}
 	s := &Services{
 		KV: newKV(n, n, answers, int(cfg.MaxTxnOps), int(n.MaxRequestBytes())),
-		Watch: newWatch(WatchOptions{
+		Watch: newWatch(watchOptions{
 			Hub:    cfg.Hub,
 			Logger: cfg.Logger,
 			OnSend: streams.sent,

@@ -23,8 +23,8 @@ import (
 	"github.com/coordd/coordd/watch"
 )
 
-// WatchOptions are the settings of the Watch service. Hub and Header are required.
-type WatchOptions struct {
+// watchOptions are the settings of the Watch service. Hub and Header are required.
+type watchOptions struct {
 	Hub *watch.Hub
 	// Header returns the header of a response with this member's ids and term. Its revision must be
 	// the given one, even if that is 0. Any goroutine may call it.
@@ -48,7 +48,7 @@ type WatchOptions struct {
 // responses, and another goroutine receives requests. Both end with the stream.
 type WatchService struct {
 	services.UnimplementedWatchServer
-	o        WatchOptions
+	o        watchOptions
 	activity *activityRecorder // may be nil
 	answers  *budget.Budget    // memory for the events that HTTP clients catch up on
 	// httpQueue is the size of the queue of an HTTP client, in bytes; 0 = that of the hub.
@@ -56,7 +56,7 @@ type WatchService struct {
 }
 
 // newWatch returns the service.
-func newWatch(o WatchOptions) *WatchService {
+func newWatch(o watchOptions) *WatchService {
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	return &WatchService{o: o}
 }

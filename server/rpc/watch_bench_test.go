@@ -57,7 +57,7 @@ func (c countingCodec) Unmarshal(data mem.BufferSlice, v any) error {
 // on streams connections. per is the number of watchers that match a put, and ahead the maximum
 // number of puts whose events have not arrived.
 func benchWatch(b *testing.B, streams, watchers, per, ahead, keys int, create func(w int) *rpcpb.WatchCreateRequest) {
-	s := newWatchServer(b, watch.Options{}, WatchOptions{})
+	s := newWatchServer(b, watch.Options{}, watchOptions{})
 	var events, messages atomic.Int64
 	counting := countingCodec{events: &events, messages: &messages}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -45,7 +45,7 @@ type watchKillable struct {
 
 func (k watchKillable) Context() context.Context { return k.ctx }
 
-func newWatchServer(t testing.TB, ho watch.Options, o WatchOptions) *watchServer {
+func newWatchServer(t testing.TB, ho watch.Options, o watchOptions) *watchServer {
 	t.Helper()
 	s := &watchServer{watchDB: newWatchDB(t, ho), lis: bufconn.Listen(1 << 20)}
 	killed, kill := context.WithCancelCause(context.Background())
@@ -176,7 +176,7 @@ func (w *watchStream) wantEnd(code codes.Code, text string) {
 // TestWatchRequests checks the answers to all kinds of requests.
 func TestWatchRequests(t *testing.T) {
 	denied := errors.New("")
-	s := newWatchServer(t, watch.Options{}, WatchOptions{Caller: func(_ context.Context, r *rpcpb.WatchCreateRequest) (*auth.Caller, error) {
+	s := newWatchServer(t, watch.Options{}, watchOptions{Caller: func(_ context.Context, r *rpcpb.WatchCreateRequest) (*auth.Caller, error) {
 		if len(r.GetKey()) == 0 {
 			t.Error("the caller is checked for an empty key")
 		}
@@ -245,7 +245,7 @@ func TestWatchRequests(t *testing.T) {
 // TestWatchFragments checks that a large response is split if the watcher asked for that.
 func TestWatchFragments(t *testing.T) {
 	const n, limit = 30, 10_000
-	s := newWatchServer(t, watch.Options{FragmentBytes: limit}, WatchOptions{})
+	s := newWatchServer(t, watch.Options{FragmentBytes: limit}, watchOptions{})
 	for i := range n {
 		s.put(strings.Repeat("v", 100+i%3*1500), "k")
 	}
@@ -288,7 +288,7 @@ func TestWatchFragments(t *testing.T) {
 // leave none.
 func TestWatchEnds(t *testing.T) {
 	fails := make(chan bool, 100)
-	s := newWatchServer(t, watch.Options{}, WatchOptions{OnFail: func(sending bool) { fails <- sending }})
+	s := newWatchServer(t, watch.Options{}, watchOptions{OnFail: func(sending bool) { fails <- sending }})
 	before := goleak.IgnoreCurrent()
 	t.Run("the client goes", func(t *testing.T) {
 		w := s.open(t)
@@ -387,7 +387,7 @@ func TestWatchEndError(t *testing.T) {
 // TestWatchSlowClient checks that a client that does not read does not delay others, and gets all
 // events when it reads.
 func TestWatchSlowClient(t *testing.T) {
-	s := newWatchServer(t, watch.Options{QueueBytes: 50_000, RingBytes: 200_000}, WatchOptions{})
+	s := newWatchServer(t, watch.Options{QueueBytes: 50_000, RingBytes: 200_000}, watchOptions{})
 	slow, fast := s.open(t), s.open(t)
 	for _, w := range []*watchStream{slow, fast} {
 		w.create(&rpcpb.WatchCreateRequest{Key: []byte("k")})
@@ -415,7 +415,7 @@ func TestWatchSlowClient(t *testing.T) {
 
 // TestWatchManyRequests checks that 2000 requests sent at once are answered one by one, in order.
 func TestWatchManyRequests(t *testing.T) {
-	s := newWatchServer(t, watch.Options{}, WatchOptions{})
+	s := newWatchServer(t, watch.Options{}, watchOptions{})
 	w := s.open(t)
 	const n = 2000
 	go func() {
@@ -458,7 +458,7 @@ func TestResetBeforeServed(t *testing.T) {
 
 // A member that stops while it checks the caller does not refuse the watcher, which would end it for good.
 func TestWatchCreatedWhileStopping(t *testing.T) {
-	w := newWatchServer(t, watch.Options{}, WatchOptions{
+	w := newWatchServer(t, watch.Options{}, watchOptions{
 		Caller: func(context.Context, *rpcpb.WatchCreateRequest) (*auth.Caller, error) {
 			return nil, grpcerr.ToStatus(errs.ErrStopped)
 		},
