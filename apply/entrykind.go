@@ -6,8 +6,8 @@ package apply
 // field, with its traits and its label in metrics. What an entry does, and who may send it, are switches in package
 // apply.
 //
-// All members must refuse the same entries. So a change of [RefusedIfCorrupt], [RefusedIfNoSpace] or [ChangesAuth] for a
-// released kind needs a new format level.
+// All members must refuse the same entries. So a change of [RefusedIfCorrupt], [RefusedIfNoSpace] or [ChangesAuth] for
+// a released kind needs a new format level.
 //
 // Any goroutine may call the functions. Those that classify an entry do not allocate.
 
@@ -70,8 +70,8 @@ func HasTrait(r *requestpb.InternalRaftRequest, t Trait) bool {
 	return false
 }
 
-// EntryHasTrait reports whether the request in a log entry has a trait. It reads only the field numbers, up to the first
-// malformed field. A configuration change has no traits.
+// EntryHasTrait reports whether the request in a log entry has a trait. It reads only the field numbers, up to the
+// first malformed field. A configuration change has no traits.
 func EntryHasTrait(e *raftpb.Entry, t Trait) bool {
 	if e.GetType() != raftpb.EntryNormal {
 		return false

@@ -10,8 +10,8 @@ package apply
 // up first. The keys of a lease are sorted, so the check of their permissions seeks once for each permitted range.
 //
 // The keys of a lease decide who else may use it, as in etcd. A lease without keys is protected by its owner instead:
-// see [LeaseRights.MayRevoke] and [LeaseRights.MayAttach]. Only the receiving member checks these two rules, so that an entry has the
-// same effect in every release. Others may renew such a lease, because that takes nothing from the owner.
+// see [LeaseRights.MayRevoke] and [LeaseRights.MayAttach]. Only the receiving member checks these two rules, so that an
+// entry has the same effect in every release. Others may renew such a lease, because that takes nothing from the owner.
 //
 // Isolating root only limits its leases, and hides them from other users. A lease without an owner is shared, but
 // isolated users cannot list it. The limit counts granted leases, and those that members create for locks: one for a

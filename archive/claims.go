@@ -28,11 +28,11 @@ type Beginning struct {
 // NoteBeginning must be called before the first log of a cluster is written.
 //
 // A restored cluster takes the place of its parent and of the timelines that came after the parent: a restore to a
-// wrong time, or an empty start by mistake. Older timelines remain rivals. If the archive lacks the parent, the cluster
-// takes the place of the earlier copies instead.
+// wrong time, or an empty start by mistake. Older timelines remain competitors. If the archive lacks the parent, the
+// cluster takes the place of the earlier copies instead.
 //
-// The operator of a recovery may not know of those timelines. So they remain rivals of a recovered cluster, unless they
-// have no data of their own.
+// The operator of a recovery may not know of those timelines. So they remain competitors of a recovered cluster, unless
+// they have no data of their own.
 func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	if b.Copy != nil {
 		if err := a.writeNote(ctx, note{origin: b.Origin, kind: copied, other: b.Copy.Source}); err != nil {
@@ -62,14 +62,14 @@ func (a *Archive) NoteBeginning(ctx context.Context, b Beginning) error {
 	}
 	if b.Recovered {
 		passed = slices.DeleteFunc(passed, func(w *Window) bool { return c.hasOwnData(ctx, w, b.Parent) })
-		if from != nil && !slices.Contains(passed, from.last()) { // it must still yield when the rival is deleted
+		if from != nil && !slices.Contains(passed, from.last()) { // it must still yield when the competitor is deleted
 			passed = append(passed, from.last())
 		}
 	}
 	ends := endsOf(passed)
 	if from != nil && !from.forked() {
 		if i := slices.Index(passed, from.last()); i >= 0 {
-			// A member of the parent may still archive entries that this cluster has. They make no rival.
+			// A member of the parent may still archive entries that this cluster has. They make no competitor.
 			ends[i].Index = max(ends[i].Index, b.Inherited)
 		}
 	}
@@ -133,7 +133,7 @@ func endsOf(windows []*Window) (ends []Position) {
 }
 
 // writeTurn writes the claim of a winner, and then those of the timelines that yield to it. So an interruption leaves
-// rivals.
+// competitors.
 func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []Position) error {
 	winner.turn = c.nextTurn()
 	err := c.writeNote(ctx, winner.note())

@@ -29,8 +29,8 @@ func (s side) withoutParent(origin uint64, revision int64) *leader {
 func TestRecoveryReplacesNoWritesOfOtherSuccessors(t *testing.T) {
 	// Each case returns a timeline that has begun after the lost cluster, whose origin is 1.
 	for name, x := range map[string]struct {
-		rival bool
-		begin func(s side, lost *leader) *leader
+		competitor bool
+		begin      func(s side, lost *leader) *leader
 	}{
 		"a restore":                          {false, func(s side, _ *leader) *leader { return s.begin(2, 1, 0).add(false) }},
 		"a restore with a write":             {true, func(s side, _ *leader) *leader { return s.begin(2, 1, 0).add(true) }},
@@ -65,7 +65,7 @@ func TestRecoveryReplacesNoWritesOfOtherSuccessors(t *testing.T) {
 			s, _, _ := surveyed(t)
 			other := x.begin(s, s.begin(1, 0, 0).add(true))
 			recovered := s.recover(9, 1)
-			if !x.rival {
+			if !x.competitor {
 				wantNewest(t, recovered)
 				other.add(true)
 			}
@@ -89,7 +89,7 @@ func TestRecoveriesNeedNoChoice(t *testing.T) {
 	wantNewest(t, s.begin(6, 3, 0))
 }
 
-func TestDeletingTheRivalOfARecovery(t *testing.T) {
+func TestDeletingTheCompetitorOfARecovery(t *testing.T) {
 	s, _, _ := surveyed(t)
 	s.begin(1, 0, 0).add(true)
 	restored := s.begin(2, 1, 0).add(true)
@@ -99,7 +99,7 @@ func TestDeletingTheRivalOfARecovery(t *testing.T) {
 }
 
 // The archive was behind at the rebuild, and a surviving member of the lost cluster catches up afterwards.
-func TestInheritedWritesMakeNoRival(t *testing.T) {
+func TestInheritedWritesMakeNoCompetitor(t *testing.T) {
 	s, _, _ := surveyed(t)
 	lost := s.begin(1, 0, 0).add(true)
 	before := lost.end

@@ -13,7 +13,7 @@ import (
 const clockSlack = 10 * time.Second
 
 // order finds the window that follows each one. It reads a log only of a timeline that has grown since it was replaced,
-// or that has a fork. If that fails, the timeline remains a rival.
+// or that has a fork. If that fails, the timeline remains a competitor.
 func (c *Catalog) order(ctx context.Context) {
 	c.next = map[*Window]*Window{}
 	for _, own := range c.Clusters {
@@ -78,7 +78,7 @@ func (c *Catalog) noted(old *Cluster, kind noteKind, later *Cluster) bool {
 
 // objects reports whether a cluster has recorded that it runs beside a later one. Release 0.5 has only outlives for that.
 func (c *Catalog) objects(ctx context.Context, old, later *Cluster) bool {
-	return c.noted(old, rivals, later) || c.noted(old, outlives, later) && !c.lastWrite(ctx, old.last()).exact
+	return c.noted(old, competitors, later) || c.noted(old, outlives, later) && !c.lastWrite(ctx, old.last()).exact
 }
 
 // succeeds reports whether a restore has made a cluster the successor of an old one, whatever has happened since.

@@ -61,7 +61,7 @@ func wantNewest(t *testing.T, timelines ...*leader) {
 	}
 }
 
-func TestOnlyWritesOfClientsMakeARival(t *testing.T) {
+func TestOnlyWritesOfClientsMakeACompetitor(t *testing.T) {
 	for _, clock := range []time.Duration{-1000 * time.Hour, 0, 1000 * time.Hour} {
 		s, _, _ := surveyed(t)
 		old := s.begin(1, 0, 0).add(true)
@@ -183,39 +183,39 @@ func TestNewestStateAgainstAModel(t *testing.T) {
 	for range 10 {
 		s, _, _ := surveyed(t)
 		all := []*leader{s.begin(1, 0, clock())}
-		rivals := slices.Clone(all)
+		competitors := slices.Clone(all)
 		for range 12 {
 			l := all[rng.IntN(len(all))]
 			switch l.shift = clock(); rng.IntN(7) {
 			case 0:
 				all = append(all, s.begin(uint64(len(all)+1), 0, clock()))
-				rivals = append(rivals, all[len(all)-1])
+				competitors = append(competitors, all[len(all)-1])
 			case 1, 2:
-				if len(rivals) > 1 { // a restore leaves only the rivals that are older than its parent
-					l = rivals[rng.IntN(len(rivals))]
-				} else if rivals[0].origin < l.origin {
+				if len(competitors) > 1 { // a restore leaves only the competitors that are older than its parent
+					l = competitors[rng.IntN(len(competitors))]
+				} else if competitors[0].origin < l.origin {
 					continue
 				}
 				all = append(all, s.begin(uint64(len(all)+1), l.origin, clock()))
-				rivals = append(slices.DeleteFunc(rivals, func(r *leader) bool { return r.origin >= l.origin }), all[len(all)-1])
+				competitors = append(slices.DeleteFunc(competitors, func(r *leader) bool { return r.origin >= l.origin }), all[len(all)-1])
 			case 3:
 				l.prefer()
-				rivals = []*leader{l}
+				competitors = []*leader{l}
 			case 4:
-				if l.add(true); !slices.Contains(rivals, l) {
-					rivals = append(rivals, l)
+				if l.add(true); !slices.Contains(competitors, l) {
+					competitors = append(competitors, l)
 				}
 			default:
 				l.add(false)
 			}
-			if wantNewest(t, rivals...); len(l.catalog().ends()) != len(rivals) {
-				t.Fatalf("%d lines compete, want %d", len(l.catalog().ends()), len(rivals))
+			if wantNewest(t, competitors...); len(l.catalog().ends()) != len(competitors) {
+				t.Fatalf("%d lines compete, want %d", len(l.catalog().ends()), len(competitors))
 			}
 		}
 		for _, i := range rng.Perm(len(all)) {
-			if len(rivals) == 1 && all[i] != rivals[0] {
+			if len(competitors) == 1 && all[i] != competitors[0] {
 				all[i].discard()
-				wantNewest(t, rivals...)
+				wantNewest(t, competitors...)
 			}
 		}
 	}

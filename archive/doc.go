@@ -19,7 +19,7 @@
 //   - Fork: windows of an origin that contradict each other. Two sides of a split cluster have written them.
 //   - Timeline: one history of writes, that is, all windows of an origin, or one side of a fork. Only its end can be
 //     the newest state, so its last [Window] stands for it. Package mvcc/timeline is unrelated.
-//   - Rivals: timelines that yield to no other one, if there are several.
+//   - Competitors: timelines that yield to no other one, if there are several.
 //   - Claim: a note that orders timelines. The claims of one restore or one choice share a turn, which counts upwards.
 //   - Note: an object whose name states what snapshots and logs do not show, such as that a cluster has outlived its
 //     successor. Release 0.4 ignores notes, and 0.5 ignores claims.
@@ -42,8 +42,9 @@
 //   - An operator can make all other timelines yield to one ([Catalog.Prefer]). That ends the earlier claims against
 //     it. A member does the same when an operator has overruled its successor ([Catalog.Overrule]).
 //   - A timeline stops yielding when it archives a write of a client after the recorded end ([Header.LastWrite]).
-//   - Unless an operator has decided, it also stops when it notes that it runs beside the successor ([Archive.NoteRival]).
-//     It notes that if it was running when the successor began, or after ten minutes beside the successor.
+//   - Unless an operator has decided, it also stops when it notes that it runs beside the successor
+//     ([Archive.NoteCompetitor]). It notes that if it was running when the successor began, or after ten minutes beside
+//     the successor.
 //
 // A timeline yields only to one with a later turn, so claims have no cycle. Restored clusters of releases 0.4 and 0.5
 // have left no claims. Only for those, times still show whether the predecessor had ended. Times also keep a timeline

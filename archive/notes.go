@@ -15,8 +15,8 @@ type noteKind string
 const (
 	// outlives: the cluster still had a leader when the cluster note.other had begun.
 	outlives noteKind = "outlives"
-	// rivals: the cluster runs beside the cluster note.other, and has not merely booted for a moment.
-	rivals noteKind = "rivals"
+	// competitors: the cluster runs beside the cluster note.other, and has not merely booted for a moment.
+	competitors noteKind = "rivals"
 	// differs: the side that had the entry note.other does not lead to the window with the entry note.index.
 	differs noteKind = "differs"
 	// precedes: the cluster note.other has taken its place. The window that showed this was deleted.
@@ -93,9 +93,9 @@ func (a *Archive) NoteAlive(ctx context.Context, origin, successor uint64) error
 	return a.writeNote(ctx, note{origin: origin, kind: outlives, other: successor})
 }
 
-// NoteRival records that a cluster runs beside its successor, so that no restore takes that one in its place.
-func (a *Archive) NoteRival(ctx context.Context, origin, successor uint64) error {
-	return a.writeNote(ctx, note{origin: origin, kind: rivals, other: successor})
+// NoteCompetitor records that a cluster runs beside its successor, so that no restore takes that one in its place.
+func (a *Archive) NoteCompetitor(ctx context.Context, origin, successor uint64) error {
+	return a.writeNote(ctx, note{origin: origin, kind: competitors, other: successor})
 }
 
 // NoteFork records that the entries up to own do not lead to a later position of their origin.

@@ -62,7 +62,7 @@ func TestCopiesThatServeSideBySide(t *testing.T) {
 
 	third := s.copyOf(3, production, "c")
 	wantNewest(t, third)
-	must.OK(t, s.a.NoteRival(t.Context(), second.origin, third.origin))
+	must.OK(t, s.a.NoteCompetitor(t.Context(), second.origin, third.origin))
 	wantNewest(t, second, third)
 }
 
@@ -121,12 +121,12 @@ func TestClaimOfRelease07Holds(t *testing.T) {
 func TestRefreshThatReachesTheArchiveLate(t *testing.T) {
 	for _, x := range []struct {
 		afterLastWrite time.Duration
-		rivals         bool
+		competitors    bool
 	}{{time.Second, false}, {-time.Second, true}} {
 		s, _, _ := surveyed(t)
 		first := s.copyOf(1, production, "a")
 		second := s.refresh(2, production, "b", Moment{first.time(first.end).Add(x.afterLastWrite), time.Hour})
-		if second.snapshot(2); x.rivals {
+		if second.snapshot(2); x.competitors {
 			wantNewest(t, first, second)
 		} else {
 			wantNewest(t, second)

@@ -28,10 +28,10 @@ type Verdict struct {
 	Fork     bool // the cluster of the position has another side that has not yielded
 	Shared   bool // another cluster has a newest state
 	Plain    bool // a snapshot of any cluster is not encrypted
-	// Rivals is empty unless Window can be restored.
-	Rivals []Rival
+	// Competitors is empty unless Window can be restored.
+	Competitors []Competitor
 	// Successors are the clusters that seem to take the place of that of the position, and lack [Archive.NoteAlive].
-	// Unopposed are those that lack [Archive.NoteRival].
+	// Unopposed are those that lack [Archive.NoteCompetitor].
 	Successors, Unopposed []uint64
 	EmptyOrigins          []uint64 // origins for [Archive.Prune], as `backup delete` of release 0.4 leaves them
 	// Requests counts the requests that the check has made.
@@ -76,7 +76,7 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 		if c.succeeds(later, own) && !c.noted(own, outlives, later) {
 			v.Successors = append(v.Successors, later.Origin)
 		}
-		if c.succeeds(later, own) && !c.noted(own, rivals, later) {
+		if c.succeeds(later, own) && !c.noted(own, competitors, later) {
 			v.Unopposed = append(v.Unopposed, later.Origin)
 		}
 	}
@@ -110,7 +110,7 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 		}
 	}
 	if v.Lost == nil {
-		v.Rivals = c.rivalsOf(v.Window)
+		v.Competitors = c.competitorsOf(v.Window)
 	}
 	plan, err := c.Choose(ctx, Target{})
 	if err == nil && plan.Window != v.Window {

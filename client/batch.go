@@ -104,7 +104,7 @@ func (c *Client) runBatches(e *endpoint) {
 		return
 	}
 	c.start(func() { s.send(ctx) }) // if the client is closed, ctx has ended
-	defer c.guard(ctx, e, 0, s.sentry(cancel))()
+	defer c.startWatchdog(ctx, e, 0, s.watchdog(cancel))()
 	if err = s.receive(); cut(err) && !moved(ctx) {
 		b.mu.Lock()
 		b.since = time.Now().Add(offerAge)
@@ -128,7 +128,7 @@ type batchStream struct {
 	of     *batcher
 	stream services.Calls_BatchClient
 	wake   chan struct{} // holds a token if the sender has something to do
-	late   chan struct{} // closed when the sentry has found the stream silent
+	late   chan struct{} // closed when the watchdog has found the stream silent
 	// callers counts the calls whose callers still wait.
 	callers sync.WaitGroup
 
@@ -143,7 +143,7 @@ type batchStream struct {
 	canceled []uint64
 	alarm    *protocol.BatchAlarm[*batchCall]
 	retired  bool // it takes no further calls
-	heard    bool // a message has arrived since the sentry last looked
+	heard    bool // a message has arrived since the watchdog last looked
 }
 
 // batchCall is a call that has no answer yet.
@@ -153,8 +153,8 @@ type batchCall struct {
 	sent  bool
 	until time.Time // limit of the attempt, or zero
 	done  chan bool // gets true when answer or err is set, and false at until or with a move
-	// guard, if set, starts the sentry of the call, and returns the context which that ends.
-	guard func() context.Context
+	// watchdog, if set, starts the watchdog of the call, and returns the context which that ends.
+	watchdog func() context.Context
 	// answer is that of the member. err is that of the stream. Both are nil if the call has changed nothing.
 	answer *coorddpb.BatchAnswer
 	err    error
@@ -224,7 +224,7 @@ func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent 
 // await waits for the answer to a call, or the end of the stream. Its errors are those of a context.
 func (s *batchStream) await(ctx context.Context, c *batchCall) error {
 	var late <-chan struct{}
-	if c.guard != nil {
+	if c.watchdog != nil {
 		late = s.late
 	}
 	for {
@@ -237,7 +237,7 @@ func (s *batchStream) await(ctx context.Context, c *batchCall) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-late:
-			ctx, late = c.guard(), nil
+			ctx, late = c.watchdog(), nil
 		}
 	}
 }
@@ -369,9 +369,9 @@ func (s *batchStream) receive() error {
 	}
 }
 
-// sentry returns the sentry of the stream. The member may only be slow, so a silent stream takes no further calls, but
-// stays open for those that wait. Each of them then has its own sentry, or a time limit.
-func (s *batchStream) sentry(end func(error)) sentry {
+// watchdog returns the watchdog of the stream. The member may only be slow, so a silent stream takes no further calls,
+// but stays open for those that wait. Each of them then has its own watchdog, or a time limit.
+func (s *batchStream) watchdog(end func(error)) watchdog {
 	var since time.Time // of the last look at which the member owed nothing
 	left := func(context.Context) time.Duration {
 		s.mu.Lock()
@@ -382,7 +382,7 @@ func (s *batchStream) sentry(end func(error)) sentry {
 		}
 		return min(checkTimeout-time.Since(since), checkTimeout/4)
 	}
-	return sentry{cheap: true, left: left, end: func(cause error) {
+	return watchdog{cheap: true, left: left, end: func(cause error) {
 		s.retire()
 		close(s.late)
 		s.callers.Wait()

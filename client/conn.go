@@ -154,7 +154,7 @@ type poolStream struct {
 // RecvMsg receives a message from the server.
 func (s *poolStream) RecvMsg(m any) error {
 	if hold, ok := m.(*coorddpb.HoldResponse); ok {
-		defer s.guardHold()()
+		defer s.startHoldWatchdog()()
 		defer s.hold.set(hold)
 	}
 	err := s.ClientStream.RecvMsg(m)

@@ -2,7 +2,7 @@ package client
 
 // This file finds out which endpoints to avoid. A late call proves nothing: it may be large, or the
 // whole cluster may be slow. So lateness (wait.go) only starts a check, which sends the same probe
-// to that endpoint and to a rival. Work leaves an endpoint only if the rival is clearly better.
+// to that endpoint and to an alternative. Work leaves an endpoint only if the alternative is clearly better.
 
 import (
 	"context"
@@ -39,13 +39,13 @@ const (
 func (p *pool) setAside(e *endpoint, cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hasRivalLocked(e) {
+	if p.hasAlternativeLocked(e) {
 		p.updateLocked(e, e.failed(time.Now()), cause)
 	}
 }
 
-// hasRivalLocked reports whether the pool has e and another endpoint. Otherwise e is not judged.
-func (p *pool) hasRivalLocked(e *endpoint) bool { return !e.removed && len(p.eps) > 1 }
+// hasAlternativeLocked reports whether the pool has e and another endpoint. Otherwise e is not judged.
+func (p *pool) hasAlternativeLocked(e *endpoint) bool { return !e.removed && len(p.eps) > 1 }
 
 // updateLocked sets the standing of an endpoint. cause is for the log, if that sets the endpoint aside.
 func (p *pool) updateLocked(e *endpoint, next standing, cause error) {
@@ -58,7 +58,7 @@ func (p *pool) updateLocked(e *endpoint, next standing, cause error) {
 	}
 }
 
-// check probes an endpoint, and updates its standing. It asks a rival only if work is waiting.
+// check probes an endpoint, and updates its standing. It asks an alternative only if work is waiting.
 func (p *pool) check(e *endpoint, waiting bool) {
 	begin := time.Now()
 	var serves bool
@@ -91,7 +91,7 @@ func (p *pool) refreshLocked() {
 	}
 }
 
-// compare probes an endpoint, and reports whether it serves. It moves work away as soon as a rival
+// compare probes an endpoint, and reports whether it serves. It moves work away as soon as an alternative
 // proves to be better.
 func (p *pool) compare(e *endpoint) bool {
 	ctx, cancel := context.WithTimeout(e.ctx, checkTimeout)
@@ -116,28 +116,28 @@ func (p *pool) compare(e *endpoint) bool {
 	if found == silent && winner != nil {
 		p.demote(e, nil, errStuck)
 	}
-	// Without a quorum no rival wins, but one that responds is still better than a dead endpoint.
+	// Without a quorum no alternative wins, but one that responds is still better than a dead endpoint.
 	if found == notServing && winner != nil || found >= notServing && heard && p.probeOnce(e.ctx, e, false) == silent {
 		p.demote(e, nil, errSilent)
 	}
 	return found == healthy
 }
 
-// challenge probes rivals of e until ctx ends, or one is clearly quicker than the probe of e, which
-// has just begun. heard reports whether any rival responded. A winner must serve twice: its first
+// challenge probes alternatives of e until ctx ends, or one is clearly quicker than the probe of e, which
+// has just begun. heard reports whether any alternative responded. A winner must serve twice: its first
 // response may only mean that a stall of the whole cluster, or of this process, has just ended.
 func (p *pool) challenge(ctx context.Context, e *endpoint) (winner *endpoint, heard bool) {
 	begin := time.Now()
-	rival, served := p.rival(e, nil), false
-	for pause := protocol.ProbeMargin / 2; rival != nil && clock.Sleep(ctx, pause) == nil; {
+	alternative, served := p.alternative(e, nil), false
+	for pause := protocol.ProbeMargin / 2; alternative != nil && clock.Sleep(ctx, pause) == nil; {
 		sent := time.Now()
-		found := p.probeOnce(ctx, rival, true)
+		found := p.probeOnce(ctx, alternative, true)
 		heard = heard || found != silent
 		switch {
 		case found != healthy:
-			rival, served, pause = p.rival(e, rival), false, 2*pause
+			alternative, served, pause = p.alternative(e, alternative), false, 2*pause
 		case served && ctx.Err() == nil && protocol.Slow(time.Since(begin), time.Since(sent), protocol.ProbeMargin):
-			return rival, true
+			return alternative, true
 		default:
 			served, pause = true, protocol.ProbeMargin*2/3
 		}
@@ -150,7 +150,7 @@ func (p *pool) challenge(ctx context.Context, e *endpoint) (winner *endpoint, he
 func (p *pool) demote(e, winner *endpoint, cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.hasRivalLocked(e) {
+	if !p.hasAlternativeLocked(e) {
 		return
 	}
 	if winner != nil {

@@ -1,6 +1,6 @@
 package client
 
-// This file has the sentries of calls at the only endpoint. Their trial is a hedged request: a copy of the late call.
+// This file has the watchdogs of calls at the only endpoint. Their trial is a hedged request: a copy of the late call.
 
 import (
 	"context"
@@ -12,17 +12,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// prepareGuarded is prepare with a sentry. A trial stores its offer, which the next attempt finds.
-func (c *Client) prepareGuarded(ctx context.Context, e *endpoint, w *write, patience time.Duration) attempt {
+// prepareWithWatchdog is prepare with a watchdog. A trial stores its offer, which the next attempt finds.
+func (c *Client) prepareWithWatchdog(ctx context.Context, e *endpoint, w *write, patience time.Duration) attempt {
 	prepare := func(l *limit) attempt { return attempt{err: c.prepare(l, e, w)} }
-	return c.guarded(ctx, e, patience, prepare, func(ctx context.Context) bool {
+	return c.withWatchdog(ctx, e, patience, prepare, func(ctx context.Context) bool {
 		_, _, err := askOffer(ctx, e)
 		return err == nil
 	})
 }
 
-// sendGuarded is send with a sentry. If a trial is answered first, its result is that of the attempt.
-func (c *Client) sendGuarded(ctx context.Context, e *endpoint, k call, req, resp any, patience time.Duration) attempt {
+// sendWithWatchdog is send with a watchdog. If a trial is answered first, its result is that of the attempt.
+func (c *Client) sendWithWatchdog(ctx context.Context, e *endpoint, k call, req, resp any, patience time.Duration) attempt {
 	var hedge struct {
 		sent   bool
 		result attempt
@@ -44,7 +44,7 @@ func (c *Client) sendGuarded(ctx context.Context, e *endpoint, k call, req, resp
 		hedge.result = c.send(&limit{ctx: ctx}, e, again, req, hedge.resp)
 		return c.answered(hedge.result)
 	}
-	a := c.guarded(ctx, e, patience, func(l *limit) attempt { return c.send(l, e, k, req, resp) }, trial)
+	a := c.withWatchdog(ctx, e, patience, func(l *limit) attempt { return c.send(l, e, k, req, resp) }, trial)
 	if hedge.sent && k.write != nil && k.write.doubt == nil {
 		k.write.doubt = doubt()
 	}
@@ -59,9 +59,9 @@ func (c *Client) sendGuarded(ctx context.Context, e *endpoint, k call, req, resp
 	return hedge.result
 }
 
-// guarded runs send with a sentry, for which the response is overdue after patience. With 0, it never is. The time
-// limit of trial begins with patience, and doubles. No trial runs after guarded has returned.
-func (c *Client) guarded(
+// withWatchdog runs send with a watchdog, for which the response is overdue after patience. With 0, it never is. The
+// time limit of trial begins with patience, and doubles. No trial runs after withWatchdog has returned.
+func (c *Client) withWatchdog(
 	ctx context.Context,
 	e *endpoint,
 	patience time.Duration,
@@ -72,7 +72,7 @@ func (c *Client) guarded(
 	defer l.release()
 	if patience > 0 {
 		due := time.Now().Add(patience)
-		l.guard = func(ctx context.Context) (context.Context, context.CancelFunc) {
+		l.watchdog = func(ctx context.Context) (context.Context, context.CancelFunc) {
 			var running sync.Mutex
 			bound := patience
 			limited := func(ctx context.Context) bool {
@@ -85,7 +85,7 @@ func (c *Client) guarded(
 				return ctx.Err() == nil && trial(ctx)
 			}
 			ctx, cancel := context.WithCancelCause(ctx)
-			stop := c.guard(ctx, e, time.Until(due), sentry{left: overdue, trial: limited, end: cancel})
+			stop := c.startWatchdog(ctx, e, time.Until(due), watchdog{left: overdue, trial: limited, end: cancel})
 			return ctx, func() {
 				stop()
 				running.Lock()

@@ -56,11 +56,11 @@ func (r *renewal) stall() time.Duration {
 
 // leaseMux keeps all leases of a client alive over one stream. While there are leases, the
 // goroutine of run opens the stream and sends, and another one receives. A stalled stream keeps
-// its receiver for longestStall. A third goroutine opens rivals for it (leaserival.go).
+// its receiver for longestStall. A third goroutine opens spare streams for it (leasespare.go).
 type leaseMux struct {
 	c    *Client
 	wake chan struct{} // wakes the sender
-	// winner is the rival that becomes the next stream, or nil. It belongs to the goroutine of run.
+	// winner is the spare stream that becomes the next stream, or nil. It belongs to the goroutine of run.
 	winner *muxStream
 	// granted has a mutex of its own.
 	granted recentGrants
@@ -242,8 +242,8 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		}
 	})
 	contested, stop := context.WithCancel(s.ctx)
-	var rivals sync.WaitGroup
-	rivals.Go(func() {
+	var spares sync.WaitGroup
+	spares.Go(func() {
 		var decided bool
 		if m.winner, decided = m.contest(contested, s.e, from); !decided {
 			return
@@ -256,7 +256,7 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	})
 	err = m.send(g, ended, s.cancel)
 	stop()
-	rivals.Wait()
+	spares.Wait()
 	answered = m.leave(from)
 	// If all members are slow, the next stream answers no sooner. So a late response still counts.
 	lingers := errors.Is(err, errSilent)
@@ -363,7 +363,7 @@ func (m *leaseMux) send(g *grpc.GenericClientStream[rpcpb.LeaseKeepAliveRequest,
 
 // collect returns the leases to renew now, and the time until the next call, which is 0 if no
 // leases are left. It returns errSilent if the stream has stalled and there is another endpoint, which needs no
-// witness.
+// canary call.
 func (m *leaseMux) collect(now time.Time) (ids []int64, next time.Duration, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

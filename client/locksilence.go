@@ -31,16 +31,16 @@ func withLease(req any) queued {
 	return nil
 }
 
-// lockSentry returns the sentry of a request with a lease. A waiter gets no messages and cannot ask its member for any.
-// So its answer is overdue if other calls show that it has no reason to wait.
-func (c *Client) lockSentry(e *endpoint, k call, r queued, end func(error)) sentry {
+// lockWatchdog returns the watchdog of a request with a lease. A waiter gets no messages and cannot ask its member for
+// any. So its answer is overdue if other calls show that it has no reason to wait.
+func (c *Client) lockWatchdog(e *endpoint, k call, r queued, end func(error)) watchdog {
 	due := false // the last look has found no reason to wait
 	q := &queueLook{c: c, e: e, k: k, r: r}
 	blind := e.members.unknown()
 	othersReachable := func() bool { return blind || e.members.several.Load() }
 	left := func(ctx context.Context) time.Duration {
 		if !othersReachable() && c.pool.size() < 2 { // otherwise the checks of the pool find the members
-			c.witness(ctx, e)
+			c.canary(ctx, e)
 		}
 		wasDue := due
 		switch due = othersReachable() && q.waitIsOver(ctx); {
@@ -51,13 +51,13 @@ func (c *Client) lockSentry(e *endpoint, k call, r queued, end func(error)) sent
 		}
 		return 0
 	}
-	return sentry{cheap: true, left: left, end: end} // a second request keeps the place in the queue
+	return watchdog{cheap: true, left: left, end: end} // a second request keeps the place in the queue
 }
 
 // waitersPerLook is the number of waiters that a look may read on average.
 const waitersPerLook = 8
 
-// queueLook has the reads with which the sentry of a request looks at its queue.
+// queueLook has the reads with which the watchdog of a request looks at its queue.
 //
 // Only a list of the whole queue shows who holds the lock, and a list costs the member a read of all keys. So a look
 // first reads the keys just ahead, which often prove that the lock cannot be held. After a list of a long queue, the
@@ -190,16 +190,16 @@ func (h *holdState) set(m *coorddpb.HoldResponse) {
 	h.promised = time.Duration(m.GetRemainingTtlMs()) * time.Millisecond
 }
 
-// guardHold runs a sentry for the next message of a Hold stream. The end of the stream may release the lock, so a
-// holder keeps it for all the time that was promised.
-func (s *poolStream) guardHold() (stop func()) {
-	c, late := s.p.c, sentry{left: overdue, end: s.cancel}
+// startHoldWatchdog runs a watchdog for the next message of a Hold stream. The end of the stream may release the lock,
+// so a holder keeps it for all the time that was promised.
+func (s *poolStream) startHoldWatchdog() (stop func()) {
+	c, late := s.p.c, watchdog{left: overdue, end: s.cancel}
 	switch {
 	case s.hold.waiter == nil:
 		late.cheap = true // nothing has been promised yet
-		return c.guard(s.ctx, s.e, largeFactor*c.opts.retry.PerTry, late)
+		return c.startWatchdog(s.ctx, s.e, largeFactor*c.opts.retry.PerTry, late)
 	case s.hold.promised > 0:
-		return c.guard(s.ctx, s.e, max(s.hold.promised, checkTimeout), late)
+		return c.startWatchdog(s.ctx, s.e, max(s.hold.promised, checkTimeout), late)
 	}
-	return c.guard(s.ctx, s.e, c.opts.keepAliveTime, c.lockSentry(s.e, call{bare: true}, s.hold.waiter, s.cancel))
+	return c.startWatchdog(s.ctx, s.e, c.opts.keepAliveTime, c.lockWatchdog(s.e, call{bare: true}, s.hold.waiter, s.cancel))
 }

@@ -114,8 +114,8 @@ func (p *pool) set(names []string) error {
 // newEndpoint returns an endpoint that is not in the pool.
 func (p *pool) newEndpoint(name string, conn grpc.ClientConnInterface) *endpoint {
 	e := &endpoint{name: name, conn: conn}
-	e.members.witness = make(chan witness, 1)
-	e.members.witness <- witness{}
+	e.members.canary = make(chan canary, 1)
+	e.members.canary <- canary{}
 	e.ctx, e.remove = context.WithCancel(p.ctx)
 	return e
 }
@@ -278,9 +278,9 @@ func (p *pool) release(e *endpoint) {
 	e.closeIfUnusedLocked()
 }
 
-// rival returns the endpoint with which to compare e, or nil if there is none. It returns failed
+// alternative returns the endpoint with which to compare e, or nil if there is none. It returns failed
 // only if there is no third endpoint.
-func (p *pool) rival(e, failed *endpoint) (best *endpoint) {
+func (p *pool) alternative(e, failed *endpoint) (best *endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	bestRank := 0

@@ -125,7 +125,7 @@ func (s *Scan) from(e *endpoint, patience time.Duration, yield func(*kvpb.KeyVal
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
 	s.awaited.Store(new(time.Now()))
-	defer s.c.guard(ctx, e, patience, s.sentry(e, patience, cancel))()
+	defer s.c.startWatchdog(ctx, e, patience, s.watchdog(e, patience, cancel))()
 	if s.paged {
 		return s.page(ctx, e, yield)
 	}
@@ -163,10 +163,10 @@ func (s *Scan) from(e *endpoint, patience time.Duration, yield func(*kvpb.KeyVal
 	}
 }
 
-// sentry returns the sentry of the reads from an endpoint. Its trial reads one key.
-func (s *Scan) sentry(e *endpoint, patience time.Duration, end func(error)) sentry {
+// watchdog returns the watchdog of the reads from an endpoint. Its trial reads one key.
+func (s *Scan) watchdog(e *endpoint, patience time.Duration, end func(error)) watchdog {
 	next := &rpcpb.RangeRequest{Key: slices.Clone(s.req.Key), Serializable: s.req.Serializable, CountOnly: true}
-	return sentry{
+	return watchdog{
 		cheap: true, // the scan continues after its last key
 		left: func(context.Context) time.Duration {
 			if since := s.awaited.Load(); since != nil {

@@ -106,8 +106,8 @@ func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID
 		BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id},
 		until:     l.until,
 	}
-	if l.guard != nil {
-		call.guard = l.context
+	if l.watchdog != nil {
+		call.watchdog = l.context
 	}
 	if l.wait != nil {
 		call.done = l.wait.wake

@@ -4,11 +4,11 @@ package client
 // balancer that routes each call, and answers pings itself. The checks of health.go then reach the other members, and
 // find nothing.
 //
-// So each stream or call has a sentry, which knows when an answer is overdue. That alone proves nothing, because the
-// only member or the whole cluster may be slow. The sentry then asks for a witness: a new call at the same endpoint. If
-// that is served, and may have reached another member, the sentry makes a trial: it sends a request of the same kind,
-// while the first one stays open. Only if the trial is answered first does the sentry end the work. So no work is lost
-// when all members are slow.
+// So each stream or call has a watchdog, which knows when an answer is overdue. That alone proves nothing, because the
+// only member or the whole cluster may be slow. The watchdog then asks for a canary call: a new call at the same
+// endpoint. If that is served, and may have reached another member, the watchdog makes a trial: it sends a request of
+// the same kind, while the first one stays open. Only if the trial is answered first does the watchdog end the work. So
+// no work is lost when all members are slow.
 
 import (
 	"context"
@@ -25,18 +25,18 @@ import (
 	"github.com/coordd/coordd/protocol"
 )
 
-// witnessAge is the time for which the sentries of an endpoint share a witness, so that late calls add little load.
-const witnessAge = 500 * time.Millisecond
+// canaryAge is the time for which the watchdogs of an endpoint share a canary call, so that late calls add little load.
+const canaryAge = 500 * time.Millisecond
 
-// sentry ends a stream or a call whose member has fallen silent.
-type sentry struct {
+// watchdog ends a stream or a call whose member has fallen silent.
+type watchdog struct {
 	// left returns the time until the next call of left, or at most 0 while an answer is overdue. It may ask the member
 	// for a sign of life.
 	left func(ctx context.Context) time.Duration
 	// cheap means that a replacement loses no work, so the endpoint need not be known to have several members.
 	cheap bool
 	// blind means that no response had named a member of the endpoint when the work began. The members of all later
-	// responses may then be others than its own. guard sets it.
+	// responses may then be others than its own. startWatchdog sets it.
 	blind bool
 	// trial, if set, sends a request like the overdue one as a new call, and reports whether that is answered in time.
 	trial func(ctx context.Context) bool
@@ -44,11 +44,12 @@ type sentry struct {
 	end func(cause error)
 }
 
-// overdue is sentry.left for work whose answer is overdue when the delay of guard has passed.
+// overdue is watchdog.left for work whose answer is overdue when the delay of startWatchdog has passed.
 func overdue(context.Context) time.Duration { return 0 }
 
-// guard runs a sentry for work at an endpoint, after a delay, until ctx ends or the returned function is called.
-func (c *Client) guard(ctx context.Context, e *endpoint, delay time.Duration, s sentry) (stop func()) {
+// startWatchdog runs a watchdog for work at an endpoint, after a delay, until ctx ends or the returned function is
+// called.
+func (c *Client) startWatchdog(ctx context.Context, e *endpoint, delay time.Duration, s watchdog) (stop func()) {
 	s.blind = e.members.unknown()
 	ctx, cancel := context.WithCancel(ctx)
 	timer := time.AfterFunc(delay, func() { // most calls end before, and need no goroutine
@@ -66,15 +67,15 @@ func (c *Client) guard(ctx context.Context, e *endpoint, delay time.Duration, s 
 	}
 }
 
-// awaitSilence waits until the work of a sentry should be replaced. It reports false if ctx ends first.
-func (c *Client) awaitSilence(ctx context.Context, e *endpoint, s sentry) bool {
+// awaitSilence waits until the work of a watchdog should be replaced. It reports false if ctx ends first.
+func (c *Client) awaitSilence(ctx context.Context, e *endpoint, s watchdog) bool {
 	for pause := probeFirst; ctx.Err() == nil; {
 		wait := s.left(ctx)
 		begin := time.Now()
 		if wait > 0 {
 			pause = probeFirst
 		} else if c.findsBetter(ctx, e, s) {
-			// The witness may only mean that a stall of the whole cluster, or of this process, has just ended.
+			// The canary call may only mean that a stall of the whole cluster, or of this process, has just ended.
 			if clock.Sleep(ctx, protocol.ProbeMargin) == nil && s.left(ctx) <= 0 {
 				return true
 			}
@@ -87,13 +88,13 @@ func (c *Client) awaitSilence(ctx context.Context, e *endpoint, s sentry) bool {
 	return false
 }
 
-// findsBetter reports whether a new call at an endpoint does better than the overdue work of a sentry.
-func (c *Client) findsBetter(ctx context.Context, e *endpoint, s sentry) bool {
+// findsBetter reports whether a new call at an endpoint does better than the overdue work of a watchdog.
+func (c *Client) findsBetter(ctx context.Context, e *endpoint, s watchdog) bool {
 	switch {
 	case s.trial == nil:
 		return c.promisesMore(ctx, e, s)
 	case s.cheap && e.members.several.Load():
-		// After a witness and a trial, round robin over three members would lead the new stream back to the first one.
+		// After a canary call and a trial, round robin over three members would lead the new stream back to the first one.
 		return s.trial(ctx)
 	}
 	return c.promisesMore(ctx, e, s) && s.trial(ctx)
@@ -128,30 +129,30 @@ func (c *Client) answered(a attempt) bool {
 }
 
 // promisesMore reports whether an endpoint serves new calls, and may lead them to another member than that of
-// the work of a sentry.
-func (c *Client) promisesMore(ctx context.Context, e *endpoint, s sentry) bool {
-	w := c.witness(ctx, e)
+// the work of a watchdog.
+func (c *Client) promisesMore(ctx context.Context, e *endpoint, s watchdog) bool {
+	w := c.canary(ctx, e)
 	return w.served && (e.members.several.Load() || s.cheap && (s.blind || w.member == 0))
 }
 
-// witness is the result of a probe for sentries.
-type witness struct {
+// canary is the result of a probe for watchdogs.
+type canary struct {
 	served bool
 	member uint64 // 0 if the response names none, as a refusal does
 	ended  time.Time
 }
 
-// witness probes an endpoint, unless that has just been done. The probe has the token, because a refusal names no
+// canary probes an endpoint, unless that has just been done. The probe has the token, because a refusal names no
 // member.
-func (c *Client) witness(ctx context.Context, e *endpoint) witness {
-	var w witness
+func (c *Client) canary(ctx context.Context, e *endpoint) canary {
+	var w canary
 	select {
-	case w = <-e.members.witness:
-		defer func() { e.members.witness <- w }()
+	case w = <-e.members.canary:
+		defer func() { e.members.canary <- w }()
 	case <-ctx.Done():
 		return w
 	}
-	if time.Since(w.ended) < witnessAge {
+	if time.Since(w.ended) < canaryAge {
 		return w
 	}
 	if c.tokens != nil {
@@ -163,7 +164,7 @@ func (c *Client) witness(ctx context.Context, e *endpoint) witness {
 	defer cancel()
 	if member, err := c.sendProbe(limited, e, true); ctx.Err() == nil {
 		routed := status.Code(err) != codes.Unimplemented // otherwise a proxy has answered
-		w = witness{routed && healthOf(limited, err) == healthy, member, time.Now()}
+		w = canary{routed && healthOf(limited, err) == healthy, member, time.Now()}
 	}
 	return w
 }
@@ -172,8 +173,8 @@ func (c *Client) witness(ctx context.Context, e *endpoint) witness {
 type members struct {
 	first   atomic.Uint64 // the id of the first member that has responded, or 0
 	several atomic.Bool   // another one has responded, too
-	// witness holds the last witness. A sentry takes it out while it probes.
-	witness chan witness
+	// canary holds the last canary call. A watchdog takes it out while it probes.
+	canary chan canary
 }
 
 // unknown reports whether no response has named a member yet.

@@ -18,10 +18,10 @@ const lingerTime = 10 * time.Second
 // errMoved is the error of an attempt that the pool has ended.
 var errMoved = status.Error(codes.Unavailable, "the endpoint did not respond in time, but another one does")
 
-// errAbandoned is the error of an attempt that its sentry has ended.
+// errAbandoned is the error of an attempt that its watchdog has ended.
 var errAbandoned = status.Error(codes.Unavailable, "a member behind the endpoint did not respond in time, but another one does")
 
-// largeFactor multiplies RetryPolicy.PerTry for a sentry whose work may take long at a healthy member.
+// largeFactor multiplies RetryPolicy.PerTry for a watchdog whose work may take long at a healthy member.
 const largeFactor = 8
 
 // limit is the context and the time limit of an attempt. A call in a batch needs no timer of its
@@ -32,14 +32,14 @@ type limit struct {
 	cancel context.CancelFunc // nil unless ctx has the limit
 	pool   *pool
 	wait   *wait // nil if the pool does not know of the attempt
-	// guard, if set, returns a context that a sentry may end, in place of a time limit.
-	guard func(context.Context) (context.Context, context.CancelFunc)
+	// watchdog, if set, returns a context that a watchdog may end, in place of a time limit.
+	watchdog func(context.Context) (context.Context, context.CancelFunc)
 }
 
 // context returns a context that ends at the limit, or with a move. The owner must call release.
 func (l *limit) context() context.Context {
-	if l.cancel == nil && l.guard != nil {
-		l.ctx, l.cancel = l.guard(l.ctx)
+	if l.cancel == nil && l.watchdog != nil {
+		l.ctx, l.cancel = l.watchdog(l.ctx)
 	}
 	if l.cancel == nil && !l.until.IsZero() {
 		ctx, cancel := context.WithDeadline(l.ctx, l.until)
@@ -100,7 +100,7 @@ func (c *Client) tryNext(ctx context.Context, e *endpoint, k call, req, resp any
 }
 
 // tryAlone is tryNext at the only endpoint. An attempt has no time limit there, but one that can be repeated has a
-// sentry.
+// watchdog.
 func (c *Client) tryAlone(ctx context.Context, e *endpoint, k call, req, resp any, failures int) attempt {
 	if failures+1 == c.opts.retry.MaxAttempts || e.dialled == nil {
 		return c.try(ctx, e, k, req, resp)
@@ -121,14 +121,14 @@ func (c *Client) tryAlone(ctx context.Context, e *endpoint, k call, req, resp an
 	if k.write != nil {
 		if o := e.offer.Load(); o != nil && time.Now().Before(o.until) {
 			c.setID(k.write, o)
-		} else if a := c.prepareGuarded(ctx, e, k.write, patience); a.err != nil {
+		} else if a := c.prepareWithWatchdog(ctx, e, k.write, patience); a.err != nil {
 			return a
 		}
 		if k.write.id == nil {
 			patience = 0 // it cannot be repeated
 		}
 	}
-	return c.sendGuarded(ctx, e, k, req, resp, patience)
+	return c.sendWithWatchdog(ctx, e, k, req, resp, patience)
 }
 
 // terms returns when the attempt after a number of failures moves, and its time limit or 0.
@@ -243,7 +243,7 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 	}
 	abandoned := make(chan struct{})
 	if r != nil {
-		defer c.guard(ctx, e, c.opts.keepAliveTime, c.lockSentry(e, k, r, func(error) { close(abandoned) }))()
+		defer c.startWatchdog(ctx, e, c.opts.keepAliveTime, c.lockWatchdog(e, k, r, func(error) { close(abandoned) }))()
 	}
 	failure := errMoved
 	select {
@@ -254,7 +254,7 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 	case <-w.wake:
 	case <-abandoned:
 		failure = errAbandoned
-		lingers = true // the sentry has seen an offer
+		lingers = true // the watchdog has seen an offer
 	}
 	linger := func() {
 		_ = clock.Sleep(ctx, lingerTime) // ends early with the request

@@ -170,7 +170,7 @@ func (p *pool) moveLocked(e *endpoint, cause error) {
 // armLocked schedules a review of an endpoint, unless an earlier one is scheduled. All waits of an
 // endpoint share one timer, which most calls do not touch.
 func (p *pool) armLocked(e *endpoint, at time.Time) {
-	if e.checking || !p.hasRivalLocked(e) || !e.armed.IsZero() && !at.Before(e.armed) {
+	if e.checking || !p.hasAlternativeLocked(e) || !e.armed.IsZero() && !at.Before(e.armed) {
 		return
 	}
 	e.armed = at
@@ -189,7 +189,7 @@ func (p *pool) armLocked(e *endpoint, at time.Time) {
 // reviewLocked starts a check of an endpoint if one is due. Otherwise it schedules the next review.
 func (p *pool) reviewLocked(e *endpoint) {
 	e.armed = time.Time{}
-	if e.checking || !p.hasRivalLocked(e) {
+	if e.checking || !p.hasAlternativeLocked(e) {
 		return
 	}
 	var next time.Time

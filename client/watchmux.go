@@ -220,7 +220,7 @@ func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	g := &grpc.GenericClientStream[rpcpb.WatchRequest, rpcpb.WatchResponse]{ClientStream: s.ClientStream}
 	sess := newWatchSession(m, s.cancel)
 	m.attach(sess)
-	defer m.c.guard(s.ctx, s.e, pingTimeout, sess.sentry(s.e, k))()
+	defer m.c.startWatchdog(s.ctx, s.e, pingTimeout, sess.watchdog(s.e, k))()
 	var sender sync.WaitGroup
 	sender.Go(func() { m.send(s.ctx, g, sess, s.e) })
 	for {

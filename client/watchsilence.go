@@ -30,9 +30,9 @@ type pulse struct {
 // pingTimeout is the time after which a second question follows a ping.
 const pingTimeout = time.Second
 
-// sentry returns the sentry of the stream, which is the call k at an endpoint.
-func (s *watchSession) sentry(e *endpoint, k call) sentry {
-	return sentry{
+// watchdog returns the watchdog of the stream, which is the call k at an endpoint.
+func (s *watchSession) watchdog(e *endpoint, k call) watchdog {
+	return watchdog{
 		cheap: true,
 		left: func(context.Context) time.Duration {
 			s.m.mu.Lock()
@@ -111,8 +111,9 @@ func (m *watchMux) emptyCreate(id int64) *rpcpb.WatchRequest {
 	return &rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}
 }
 
-// stopIfSilent ends a stream that has not responded for very long, even without a witness. Behind a proxy, the stream
-// may be dead although its member serves again. The limit doubles each time, because the member may only be slow.
+// stopIfSilent ends a stream that has not responded for very long, even without a canary call. Behind a proxy, the
+// stream may be dead although its member serves again. The limit doubles each time, because the member may only be
+// slow.
 func (s *watchSession) stopIfSilent(now time.Time) {
 	if now.Sub(s.alive) >= watchSilence<<s.m.silences {
 		s.m.silences++

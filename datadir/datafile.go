@@ -15,8 +15,8 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
-// FindDataFile returns the data file for a WAL that begins at start. That is the verified snapshot beside installed if the
-// member has received one, and has stopped before it installed it. Otherwise it is installed, and the caller must
+// FindDataFile returns the data file for a WAL that begins at start. That is the verified snapshot beside installed if
+// the member has received one, and has stopped before it installed it. Otherwise it is installed, and the caller must
 // check that no entries are missing between that file and the WAL.
 func FindDataFile(ctx context.Context, installed string, start wal.Position) (string, error) {
 	at, err := backend.PositionOf(installed)

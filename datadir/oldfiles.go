@@ -4,8 +4,8 @@ package datadir
 // Package server/boot describes that automatic rejoin.
 //
 // The old files stay in their directories, with the suffix .damaged. They may be the last copy of some writes until the
-// member has caught up with its cluster. The member then creates a mark beside them, and [OldSet.Remove] needs that mark.
-// So a removal needs no connection, and works whether the member runs or not.
+// member has caught up with its cluster. The member then creates a mark beside them, and [OldSet.Remove] needs that
+// mark. So a removal needs no connection, and works whether the member runs or not.
 //
 // The package has no locks. A running member never opens the old files.
 
@@ -45,8 +45,8 @@ func (s OldFiles) setsAside(name string) bool {
 // OldSet is the directories in which a member may have old files.
 type OldSet struct{ WAL, Snap, Member OldFiles }
 
-// OldFilesOf returns the directories of a member. The data file is always on the file system of the operating system, and the
-// other files are on files.
+// OldFilesOf returns the directories of a member. The data file is always on the file system of the operating system,
+// and the other files are on files.
 func OldFilesOf(files vfs.FS, d OldLayout) OldSet {
 	return OldSet{
 		OldFiles{files, d.WALDir(), layout.InWAL},

@@ -34,8 +34,8 @@ type comparison struct {
 	newest   *member
 	// unseen may have data of the cluster, too.
 	unseen []*member
-	// witness has seen the latest end of the archive. It is nil if no member has seen one.
-	witness *member
+	// reporter has seen the latest end of the archive. It is nil if no member has seen one.
+	reporter *member
 }
 
 // position returns the end of the log of m, or nil if that is unknown.
@@ -99,9 +99,9 @@ func (c *cluster) compare() (x comparison) {
 			x.unseen = append(x.unseen, m)
 		}
 	}
-	if witnesses := c.those(func(m *member) bool { return c.inLog(m.archive().GetEnd()) }); len(witnesses) > 0 {
+	if reporters := c.those(func(m *member) bool { return c.inLog(m.archive().GetEnd()) }); len(reporters) > 0 {
 		sight := func(m *member) []uint64 { return []uint64{m.archive().End.Index, bit(m == x.newest)} }
-		x.witness = slices.MaxFunc(witnesses, func(a, b *member) int { return slices.Compare(sight(a), sight(b)) })
+		x.reporter = slices.MaxFunc(reporters, func(a, b *member) int { return slices.Compare(sight(a), sight(b)) })
 	}
 	return x
 }
@@ -115,10 +115,10 @@ func bit(b bool) uint64 {
 
 // archiveEnd returns the last entry in the archive, or 0.
 func (x comparison) archiveEnd() uint64 {
-	if x.witness == nil {
+	if x.reporter == nil {
 		return 0
 	}
-	return x.witness.archive().End.Index
+	return x.reporter.archive().End.Index
 }
 
 // archiveLeads reports whether the archive has entries that all compared members lack.
@@ -136,7 +136,7 @@ func (x comparison) archiveMayLead() bool {
 // machine returns the member on whose machine a rebuild finds the newest data, or nil.
 func (x comparison) machine() *member {
 	if x.archiveLeads() {
-		return x.witness
+		return x.reporter
 	}
 	return x.newest
 }
@@ -177,7 +177,7 @@ func (c *cluster) describeArchive(x comparison) string {
 	case len(failing) > 0:
 		m := failing[0]
 		return fmt.Sprintf("%s cannot read the archive (%s).", m.name, innermost(m.archive().EndError))
-	case x.witness != nil:
+	case x.reporter != nil:
 		return "The archive has no data of this cluster."
 	case len(c.archiving()) > 0:
 		return "No member has reported where the archive ends."

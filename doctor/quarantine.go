@@ -101,34 +101,34 @@ func (e *exam) quarantined(m *member) {
 	f.member = keytext.Printable(m.name)
 }
 
-// quarantinedNearby reports the quarantined process that a witness has met, and that doctor has not asked.
-func (e *exam) quarantinedNearby(witness *member) {
-	c := witness.contest()
+// quarantinedNearby reports the quarantined process that a reporter has met, and that doctor has not asked.
+func (e *exam) quarantinedNearby(reporter *member) {
+	c := reporter.contest()
 	seen := fmt.Sprintf("The member at %s stands aside, with data that this cluster lacks. %s reports: %s",
-		witness.Report.GetContestedConflict().GetOtherPeerUrl(), witness.name, sentence(c.reason))
+		reporter.Report.GetContestedConflict().GetOtherPeerUrl(), reporter.name, sentence(c.reason))
 	e.add("stands-aside", Broken, seen,
 		"If the machines of this cluster have lost their disks, its clients miss all earlier data.",
-		e.conflictSteps(c.kind, witness)...)
+		e.conflictSteps(c.kind, reporter)...)
 }
 
-// strandedNearby reports a process that has contacted a witness, and in the place of whose voters this cluster runs.
-func (e *exam) strandedNearby(witness *member) {
-	c := witness.contest()
+// strandedNearby reports a process that has contacted a reporter, and in the place of whose voters this cluster runs.
+func (e *exam) strandedNearby(reporter *member) {
+	c := reporter.contest()
 	seen := fmt.Sprintf("The member at %s has data that this cluster "+
 		"lacks, and lists its voters by name and address. %s reports: %s",
-		witness.Report.GetContestedConflict().GetOtherPeerUrl(), witness.name, sentence(c.reason))
+		reporter.Report.GetContestedConflict().GetOtherPeerUrl(), reporter.name, sentence(c.reason))
 	e.add("place-contested", Urgent, seen,
 		"If the machines of this cluster have lost their disks, its clients miss all earlier data. "+
 			"If you meant to begin anew, stop that member, which ends this finding.",
-		e.conflictSteps(c.kind, witness)...)
+		e.conflictSteps(c.kind, reporter)...)
 }
 
-// strandedSteps returns the steps for such a process, if it and a witness are among the endpoints of several clusters.
+// strandedSteps returns the steps for such a process, if it and a reporter are among the endpoints of several clusters.
 func (e *exam) strandedSteps(sides [][]Answer) []Step {
 	var urls []string
 	for _, side := range sides {
-		for _, witness := range newCluster(merge(side).Description).contestedBy(advice.ContestedByStranded) {
-			urls = append(urls, witness.Report.GetContestedConflict().GetOtherPeerUrl())
+		for _, reporter := range newCluster(merge(side).Description).contestedBy(advice.ContestedByStranded) {
+			urls = append(urls, reporter.Report.GetContestedConflict().GetOtherPeerUrl())
 		}
 	}
 	named := func(url string) bool { return slices.Contains(urls, url) }

@@ -78,8 +78,8 @@ func (e *exam) quorumSteps(silent []*member) quorumPlan {
 	if waiting := e.those(e.waitsToReplace); len(waiting) > 0 { // two orders would block each other
 		return quorumPlan{next: e.orderedSteps(waiting)}
 	}
-	if witnesses := e.those((*member).seesLaterCluster); len(witnesses) > 0 {
-		return quorumPlan{remark: e.laterCluster(), next: e.laterClusterSteps(witnesses[0])}
+	if reporters := e.those((*member).seesLaterCluster); len(reporters) > 0 {
+		return quorumPlan{remark: e.laterCluster(), next: e.laterClusterSteps(reporters[0])}
 	}
 	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a rebuild would make a second cluster
 		return quorumPlan{next: []Step{

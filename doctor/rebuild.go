@@ -103,11 +103,11 @@ func (c *cluster) laterCluster() string {
 			return m.divergence()
 		}
 	}
-	witnesses := c.those((*member).seesLaterCluster)
-	if len(witnesses) == 0 || c.serves() {
+	reporters := c.those((*member).seesLaterCluster)
+	if len(reporters) == 0 || c.serves() {
 		return ""
 	}
-	return fmt.Sprintf("%s may have outdated data: %s", witnesses[0].name, sentence(witnesses[0].Report.Contested))
+	return fmt.Sprintf("%s may have outdated data: %s", reporters[0].name, sentence(reporters[0].Report.Contested))
 }
 
 // laterClusterSteps returns the steps for a lost quorum if the archive of m shows a later cluster.

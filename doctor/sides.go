@@ -41,8 +41,8 @@ func (c *cluster) markDisplaced(answers []Answer) {
 		}
 		urls = append(urls, own...)
 	}
-	for _, witness := range c.contestedBy(advice.ContestedByQuarantined) {
-		urls = append(urls, witness.Report.GetContestedConflict().GetOtherPeerUrl())
+	for _, reporter := range c.contestedBy(advice.ContestedByQuarantined) {
+		urls = append(urls, reporter.Report.GetContestedConflict().GetOtherPeerUrl())
 	}
 	taken := func(u string) bool { return slices.Contains(urls, u) }
 	for _, m := range c.members {
@@ -69,11 +69,11 @@ func (e *exam) sides() {
 		}
 	}
 	// A quarantined member that has answered knows best what to do.
-	if witnesses := e.contestedBy(advice.ContestedByQuarantined); len(witnesses) > 0 && !quarantined {
-		e.quarantinedNearby(witnesses[0])
+	if reporters := e.contestedBy(advice.ContestedByQuarantined); len(reporters) > 0 && !quarantined {
+		e.quarantinedNearby(reporters[0])
 	}
-	if witnesses := e.contestedBy(advice.ContestedByStranded); len(witnesses) > 0 && !quarantined {
-		e.strandedNearby(witnesses[0])
+	if reporters := e.contestedBy(advice.ContestedByStranded); len(reporters) > 0 && !quarantined {
+		e.strandedNearby(reporters[0])
 	}
 	if contested := e.contestedBy(advice.Contested); len(contested) > 0 {
 		m := contested[0]

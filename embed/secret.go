@@ -84,8 +84,8 @@ func (c *Config) secretSource(lg *zap.Logger) (*secret.Source, error) {
 	})
 }
 
-// guard refuses revoked credentials from now on, also those that have connected during the start.
-func (s sharedSecret) guard(member *server.Node, clients *transport.ServerTLS) {
+// refuseRevoked refuses revoked credentials from now on, also those that have connected during the start.
+func (s sharedSecret) refuseRevoked(member *server.Node, clients *transport.ServerTLS) {
 	if s.source == nil || clients == nil {
 		return
 	}

@@ -174,11 +174,11 @@ func (c *Config) refusePeers(ctx context.Context, tls security, reason string, l
 		return
 	}
 	defer ls.close()
-	lobby := peer.NewLobby(nil)
-	lobby.Reason = func() string { return reason }
+	startup := peer.NewStartupServer(nil)
+	startup.Reason = func() string { return reason }
 	for _, l := range ls.peer {
-		lobby.Serve(l.Listener)
+		startup.Serve(l.Listener)
 	}
 	<-ctx.Done()
-	_ = lobby.Close() // Start reports a port that does not work
+	_ = startup.Close() // Start reports a port that does not work
 }

@@ -295,7 +295,7 @@ func (n *Node) openMember(ctx context.Context, tls security, guesser *ownaddr.Gu
 // secure connects the TLS of the node with the member's users, files and reports.
 func (n *Node) secure(m *server.Node, tls security) {
 	n.restoreRecord()
-	tls.secret.guard(m, tls.clients)
+	tls.secret.refuseRevoked(m, tls.clients)
 	n.cfg.updateMarker(n.lg)
 	n.certificates.last.Store(n.readTLS())
 	m.AddToReports(n.addToReport)

@@ -28,7 +28,7 @@ func TestQuestionsShareSlowConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	l := NewStartupServer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 		return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: 5}}, nil
 	})
 	l.Serve(ln)

@@ -72,7 +72,7 @@ func (t *Takeover) Answer(
 	peerInfo func() (*peerpb.InfoResponse, error),
 	send func(origin uint64, w io.Writer) error,
 ) (stop func() error) {
-	l := newLobby(takeoverHandler{peerInfo: peerInfo, send: send}, services.Peer_Info_FullMethodName, takingOver)
+	l := newStartupServer(takeoverHandler{peerInfo: peerInfo, send: send}, services.Peer_Info_FullMethodName, takingOver)
 	for _, ln := range t.Listeners {
 		l.Serve(ln)
 	}

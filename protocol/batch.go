@@ -1,7 +1,7 @@
 package protocol
 
-// This part, the files batch*.go, defines what clients and members share about Calls.Batch, the stream that carries many calls in one
-// message.
+// This part, the files batch*.go, defines what clients and members share about Calls.Batch, the stream that carries
+// many calls in one message.
 //
 // A plain gRPC call costs more processor time than a small write does. So the Go client sends the small calls of its
 // goroutines over one stream to each member. A message contains what has collected while the one before was sent. No
@@ -27,14 +27,16 @@ import (
 )
 
 const (
-	// BatchMaxOpen is the maximum number of calls of a stream that have no answer yet. A member does not read further ones.
+	// BatchMaxOpen is the maximum number of calls of a stream that have no answer yet. A member does not read further
+	// ones.
 	BatchMaxOpen = 2048
 	// BatchSmallBytes is the maximum size of a small request or response.
 	BatchSmallBytes = 16 << 10
-	// BatchMessageBytes is the size from which a message takes no further call or answer. Until then, they can be canceled.
+	// BatchMessageBytes is the size from which a message takes no further call or answer. Until then, they can be
+	// canceled.
 	BatchMessageBytes = 32 << 10
-	// BatchStreamBytes is the size of the requests after which a stream should end if it passes through a proxy. nginx takes
-	// all of them for one body, whose default limit is 1 MiB.
+	// BatchStreamBytes is the size of the requests after which a stream should end if it passes through a proxy. nginx
+	// takes all of them for one body, whose default limit is 1 MiB.
 	BatchStreamBytes = 512 << 10
 )
 

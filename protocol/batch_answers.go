@@ -77,8 +77,8 @@ func (m *BatchMessage) add(a *BatchAnswer) {
 	a.Response.Free()
 }
 
-// BatchAnswers are the answers of a stream that wait to be sent. A message has either small ones or one large one, and the
-// two kinds take turns. The zero value is empty. Only one goroutine may use it at a time.
+// BatchAnswers are the answers of a stream that wait to be sent. A message has either small ones or one large one, and
+// the two kinds take turns. The zero value is empty. Only one goroutine may use it at a time.
 type BatchAnswers struct {
 	small, large []BatchAnswer
 	largeTurn    bool

@@ -39,7 +39,7 @@ func (p *Proxy) pages(metrics prometheus.Gatherer) http.Handler {
 	if p.cfg.Pprof {
 		gateway.RegisterProfiles(mux)
 	}
-	return gateway.Access{}.Guard(mux, p.monitoring(metrics))
+	return gateway.Access{}.Wrap(mux, p.monitoring(metrics))
 }
 
 // monitoring returns a new mux with the metrics and the health checks.

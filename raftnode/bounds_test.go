@@ -36,7 +36,7 @@ func (m *member) logBytes() (total int) {
 }
 
 // A leader keeps the entries that a connected member lacks, up to a bound, so the member needs no snapshot.
-// Without HoldWhileDown, it does not keep them for a member that is down.
+// Without PinWhileDown, it does not keep them for a member that is down.
 func TestLogForMembersThatCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 2, 3)
@@ -47,9 +47,9 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 		c.same()
 		lead.node.cfg.CatchUpEntries, lead.node.cfg.SnapshotBytes = 1, 1<<20
 		slow.node.cfg.MaxLagBytes = 1
-		hold := make(chan struct{})
+		pin := make(chan struct{})
 		slow.mu.Lock()
-		slow.hold = hold
+		slow.pin = pin
 		slow.mu.Unlock()
 		for i := range 10 {
 			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
@@ -59,9 +59,9 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 			t.Errorf("the log has %d bytes, but a member needs more", n)
 		}
 		slow.mu.Lock()
-		slow.hold = nil
+		slow.pin = nil
 		slow.mu.Unlock()
-		close(hold)
+		close(pin)
 		c.same()
 		c.set(func() {
 			if n := c.sent[raftpb.MsgSnap]; n != 0 {
@@ -84,7 +84,7 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 func TestTightDiskWaitsForSilentMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTunedCluster(t, func(cfg *Config) {
-			cfg.HoldWhileDown, cfg.DataBytes, cfg.Spare = true, constant(1<<30), constant(-1<<20)
+			cfg.PinWhileDown, cfg.DataBytes, cfg.Spare = true, constant(1<<30), constant(-1<<20)
 		}, 1, 2, 3)
 		defer c.close()
 		lead := c.leader()
@@ -119,9 +119,9 @@ func TestLogOfSlowFollowerIsBounded(t *testing.T) {
 		c.propose(lead, "a")
 		c.same()
 		slow.node.cfg.MaxLagBytes = 1 << 20
-		hold := make(chan struct{})
+		pin := make(chan struct{})
 		slow.mu.Lock()
-		slow.hold = hold
+		slow.pin = pin
 		slow.mu.Unlock()
 		largest := 0
 		for i := range 200 {
@@ -136,9 +136,9 @@ func TestLogOfSlowFollowerIsBounded(t *testing.T) {
 			t.Errorf("the log in memory grew to %d bytes, want a little more than 1 MiB", largest)
 		}
 		slow.mu.Lock()
-		slow.hold = nil
+		slow.pin = nil
 		slow.mu.Unlock()
-		close(hold)
+		close(pin)
 		c.same()
 		if n := len(slow.state().data); n < 200 {
 			t.Errorf("applied %d entries", n)
@@ -156,9 +156,9 @@ func TestForwardedProposalsAreBounded(t *testing.T) {
 		m := c.members[lead.id%3+1]
 		c.propose(lead, "a")
 		lead.node.cfg.MaxUnapplied, lead.node.inbox.maxProps = 1, 1<<20
-		hold := make(chan struct{})
+		pin := make(chan struct{})
 		lead.mu.Lock()
-		lead.hold = hold
+		lead.pin = pin
 		lead.mu.Unlock()
 		had := len(lead.state().data)
 		for i := range 200 {
@@ -169,9 +169,9 @@ func TestForwardedProposalsAreBounded(t *testing.T) {
 			t.Errorf("%d bytes wait at the leader, want nearly 1 MiB", bytes)
 		}
 		lead.mu.Lock()
-		lead.hold = nil
+		lead.pin = nil
 		lead.mu.Unlock()
-		close(hold)
+		close(pin)
 		time.Sleep(testSecond)
 		data := lead.state().data[had:]
 		if !slices.IsSortedFunc(data, func(a, b string) int { return number(a) - number(b) }) || len(data) < 20 {

@@ -54,7 +54,7 @@ type member struct {
 	reads   map[uint64]uint64
 	applied func(e *raftpb.Entry) // if set, is called with each entry
 	batched func(b Batch)         // if set, is called after each batch
-	hold    chan struct{}         // if set, the apply loop waits for it
+	pin     chan struct{}         // if set, the apply loop waits for it
 	dead    bool                  // crashed and not restarted
 }
 
@@ -191,10 +191,10 @@ func snapshotOf(m image) *raftpb.Snapshot {
 func (m *member) applyLoop(node *Node) {
 	for b := range node.Committed() {
 		m.mu.Lock()
-		hold := m.hold
+		pin := m.pin
 		m.mu.Unlock()
-		if hold != nil {
-			<-hold
+		if pin != nil {
+			<-pin
 		}
 		last := uint64(0)
 		if b.Snapshot != nil {

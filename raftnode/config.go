@@ -54,16 +54,16 @@ type Config struct {
 	CatchUpBytes     uint64 // applied entries kept for slow members, but at least one; 0 = 16 MiB
 	SnapshotBytes    uint64 // entries held for a member that answers, even if the data are smaller; 0 = 256 MiB
 
-	// HoldWhileDown makes the member hold entries for members that are down, also across its own restarts.
-	HoldWhileDown bool
+	// PinWhileDown makes the member pin entries for members that are down, also across its own restarts.
+	PinWhileDown bool
 	// DataBytes returns the size of the data in a snapshot. nil = 0.
 	DataBytes func() int64
 	// Spare returns the bytes by which held segments may grow, or must shrink if it is negative. It may wait for
-	// the disk. If it is nil, the larger of SnapshotBytes and DataBytes limits each hold, also during a snapshot.
+	// the disk. If it is nil, the larger of SnapshotBytes and DataBytes limits each pin, also during a snapshot.
 	Spare func() int64
 	// DownMargin is the part of Spare that only a leader uses, and only for members that are not down.
 	DownMargin int64
-	// ReaderBytes makes a leader hold entries for a reader outside of Raft, see [Node.Hold]: up to this size, or to
+	// ReaderBytes makes a leader pin entries for a reader outside of Raft, see [Node.Pin]: up to this size, or to
 	// DataBytes if that is larger. 0 = there is no reader.
 	ReaderBytes int64
 

@@ -189,14 +189,14 @@
 // raft answers all other questions with a round of heartbeats: those of learners, in larger groups,
 // during joint configurations, and of a follower in another term.
 //
-// # Holds
+// # Pins
 //
 // Each member keeps its last applied entries (CatchUpEntries, CatchUpBytes). Older ones stay only while
-// a hold needs them, and then on disk, as held segments of the WAL. The floor is the index up to which
+// a pin needs them, and then on disk, as held segments of the WAL. The floor is the index up to which
 // entries are gone. It only rises.
 //
-// The leader has a hold for each other member: the entries after those that the member has
-// acknowledged, or after the snapshot that it is receiving. The type holds has the rule. A hold ends:
+// The leader has a pin for each other member: the entries after those that the member has
+// acknowledged, or after the snapshot that it is receiving. The type pins has the rule. A pin ends:
 //
 //   - When its entries are larger than the data, so that a snapshot costs less. A member that answers
 //     may lack at least SnapshotBytes. The entries that are written during a snapshot do not count until
@@ -206,13 +206,13 @@
 //   - When its segments exceed the room on the disk (Config.Spare, less DownMargin if the member is
 //     down). A member that answers may still lack CatchUpBytes more than others, because a snapshot
 //     would not fit on a full disk either.
-//   - When the member is down, unless HoldWhileDown is set.
+//   - When the member is down, unless PinWhileDown is set.
 //   - With NoCatchUp, at once, unless the member answers and has not caught up since a snapshot.
 //   - When its entries cannot be read.
 //
-// The archive has one more hold (reader.go). It ends at Config.ReaderBytes, or when the disk has no room for it.
+// The archive has one more pin (reader.go). It ends at Config.ReaderBytes, or when the disk has no room for it.
 //
-// Heartbeats contain the oldest hold of the leader, in the field Index, which raft
+// Heartbeats contain the oldest pin of the leader, in the field Index, which raft
 // ignores. Followers keep the same entries if their disks have room. A new leader assumes that each
 // member needs all entries after the floor, until the member answers. So it continues a catch-up.
 //
@@ -232,7 +232,7 @@
 //
 // The newer position is safe. It is never beyond the leader's commit index. After a snapshot, the
 // leader continues from any acknowledged index whose next entry is still in its log (see stepLeader
-// in raft, at StateSnapshot). A hold keeps these entries.
+// in raft, at StateSnapshot). A pin keeps these entries.
 //
 // The receiver stores the file durably before it calls Step with the MsgSnap. The drive loop then
 // restarts the WAL at the position of the snapshot, hands the snapshot to the apply loop, and

@@ -10,16 +10,16 @@ import (
 // package raft does not use for that type of message, so a release that does not know the fact ignores it.
 //
 //	message        field     fact
-//	MsgHeartbeat   Index     the leader's hold
+//	MsgHeartbeat   Index     the leader's pin
 //	MsgHeartbeat   LogTerm   the ticks since the leader got the receiver's last response
 //	MsgReadIndex   LogTerm   the term of the member that asks
 //	MsgProp        Context   the mark of proposals with Proposal.Later
 
-// setAnnouncedHold tells a follower to keep the entries after the index need.
-func setAnnouncedHold(heartbeat *raftpb.Message, need uint64) { heartbeat.Index = &need }
+// setAnnouncedPin tells a follower to keep the entries after the index need.
+func setAnnouncedPin(heartbeat *raftpb.Message, need uint64) { heartbeat.Index = &need }
 
-// announcedHold returns the value of setAnnouncedHold, or 0 if the leader has set none.
-func announcedHold(heartbeat *raftpb.Message) uint64 { return heartbeat.GetIndex() }
+// announcedPin returns the value of setAnnouncedPin, or 0 if the leader has set none.
+func announcedPin(heartbeat *raftpb.Message) uint64 { return heartbeat.GetIndex() }
 
 // setUnheardTicks tells a follower for how many ticks the leader has had no response from it.
 func setUnheardTicks(heartbeat *raftpb.Message, ticks int64) { heartbeat.LogTerm = new(uint64(ticks)) }

@@ -12,9 +12,9 @@ import (
 // Members of other releases expect each fact in exactly this field.
 func TestReusedFieldsOnTheWire(t *testing.T) {
 	heartbeat := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()}
-	setAnnouncedHold(heartbeat, 7)
+	setAnnouncedPin(heartbeat, 7)
 	setUnheardTicks(heartbeat, 3)
-	if heartbeat.GetIndex() != 7 || announcedHold(heartbeat) != 7 {
+	if heartbeat.GetIndex() != 7 || announcedPin(heartbeat) != 7 {
 		t.Errorf("the hold is not in Index: %v", heartbeat)
 	}
 	if heartbeat.GetLogTerm() != 3 || unheardTicks(heartbeat) != 3 {

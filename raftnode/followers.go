@@ -32,7 +32,7 @@ type Follower struct {
 	BehindBytes int64
 	// Ended is the reason why the member needs or needed a snapshot. It is "" for a new member, and after the member
 	// has caught up. A member that is Receiving needs one more snapshot if Again is set.
-	Ended HoldEnd
+	Ended PinEnd
 	Again bool
 }
 
@@ -45,16 +45,16 @@ func (n *Node) Followers() []Follower {
 	return nil
 }
 
-// publishFollowers sets the result of Followers. The holds must have observed progress.
+// publishFollowers sets the result of Followers. The pins must have observed progress.
 func (n *Node) publishFollowers(progress map[uint64]tracker.Progress) {
 	list := make([]Follower, 0, len(progress))
 	for id, pr := range progress {
-		m := n.holds.members[id]
+		m := n.pins.members[id]
 		gone := m.need < n.mem.floor.Index
 		f := Follower{
 			ID:        id,
 			Source:    FromMemory,
-			Down:      n.holds.down(m),
+			Down:      n.pins.down(m),
 			Receiving: m.snapshot,
 			Again:     m.snapshot && gone,
 		}

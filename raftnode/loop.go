@@ -38,7 +38,7 @@ type loopState struct {
 	reads       reads
 	handed      uint64 // index of the last entry handed to the apply loop
 	handedTerm  uint64 // term of that entry
-	released    uint64 // index up to which only holds keep entries, after the start or Compact
+	released    uint64 // index up to which only pins keep entries, after the start or Compact
 	lastAck     lastAck
 	behind      behind
 	vacancy     vacancy
@@ -96,7 +96,7 @@ func (n *Node) turn() error {
 	}
 	if w.tick {
 		n.loop.blocked = false
-		n.tickHolds()
+		n.tickPins()
 		n.contact.tick(n.cfg.ID, n.role.Load().state == raft.StateLeader, n.conf.Load().state.GetVoters())
 		n.loop.vacancy.ticks = max(0, n.loop.vacancy.ticks-1)
 		n.requeueDeferred()
@@ -125,10 +125,10 @@ func isSnapshot(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgSnap }
 // queue.
 func (n *Node) step(msgs []*raftpb.Message, props []*Proposal) []*Proposal {
 	for _, m := range msgs {
-		n.holds.hear(m.GetFrom())
+		n.pins.hear(m.GetFrom())
 		n.contact.receive(m, n.role.Load())
 		if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= n.loop.term {
-			n.holds.follow(announcedHold(m), n.mem.floor.Index)
+			n.pins.follow(announcedPin(m), n.mem.floor.Index)
 		}
 		if m.GetType() == raftpb.MsgProp {
 			props = append(props, received(m)...)

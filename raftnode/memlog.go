@@ -61,7 +61,7 @@ func newMemlog(c Config) (*memlog, error) {
 	s.Entries = nil
 	l.start = s
 	cut := max(l.catchUp(s.Applied, c), s.Index)
-	if !c.HoldWhileDown && c.ReaderBytes == 0 {
+	if !c.PinWhileDown && c.ReaderBytes == 0 {
 		l.trim(cut, cut)
 		return l, nil
 	}

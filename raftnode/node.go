@@ -25,11 +25,11 @@ type Node struct {
 	cfg    Config
 	rn     *raft.RawNode // used by the drive loop only
 	mem    *memlog       // used by the drive loop only
-	holds  holds         // used by the drive loop only
+	pins   pins          // used by the drive loop only
 	inbox  *inbox
 	outbox *outbox
 	ran    atomic.Bool
-	review chan struct{} // holds a token while reviewHolds has work
+	review chan struct{} // holds a token while reviewPins has work
 	done   chan struct{} // closed when the drive loop has ended
 
 	role      atomic.Pointer[role]       // written by the drive loop
@@ -79,10 +79,10 @@ func New(cfg Config) (*Node, error) {
 		review: make(chan struct{}, 1),
 		done:   make(chan struct{}),
 	}
-	n.holds = holds{
+	n.pins = pins{
 		cfg:    &n.cfg,
 		log:    cfg.Log,
-		shared: hold{need: mem.floor.Index},
+		shared: pin{need: mem.floor.Index},
 	}
 	if n.rn, err = newRawNode(cfg, mem); err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return ErrStopped
 	}
 	var reviewer sync.WaitGroup
-	reviewer.Go(n.reviewHolds)
+	reviewer.Go(n.reviewPins)
 	defer reviewer.Wait()
 	defer n.outbox.close()
 	defer close(n.done)

@@ -272,9 +272,9 @@ func TestBackPressure(t *testing.T) {
 		m := c.members[1]
 		c.propose(m, "a")
 		m.node.cfg.MaxUnapplied = 10
-		hold := make(chan struct{})
+		pin := make(chan struct{})
 		m.mu.Lock()
-		m.hold = hold
+		m.pin = pin
 		m.mu.Unlock()
 		var taken int
 		var err error
@@ -294,9 +294,9 @@ func TestBackPressure(t *testing.T) {
 			t.Errorf("status %+v", st)
 		}
 		m.mu.Lock()
-		m.hold = nil
+		m.pin = nil
 		m.mu.Unlock()
-		close(hold)
+		close(pin)
 		c.eventually("all applied", func() bool { return len(m.state().data) >= taken+2 })
 		if n, bytes := m.node.Waiting(); n != 0 || bytes != 0 {
 			t.Errorf("%d proposals of %d bytes wait", n, bytes)

@@ -88,9 +88,9 @@ func TestHeldBackEntriesFollow(t *testing.T) {
 		time.Sleep(testSecond)
 		synctest.Wait()
 		had := len(m.state().data)
-		hold := make(chan struct{})
+		pin := make(chan struct{})
 		m.mu.Lock()
-		m.hold = hold
+		m.pin = pin
 		m.mu.Unlock()
 		const n = 20
 		for range n {
@@ -101,9 +101,9 @@ func TestHeldBackEntriesFollow(t *testing.T) {
 			t.Fatalf("applied %d entries meanwhile", got)
 		}
 		m.mu.Lock()
-		m.hold = nil
+		m.pin = nil
 		m.mu.Unlock()
-		close(hold)
+		close(pin)
 		synctest.Wait() // no time passes
 		if got := len(m.state().data) - had; got != n {
 			t.Errorf("applied %d of %d entries", got, n)

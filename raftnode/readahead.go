@@ -80,7 +80,7 @@ func (n *Node) readAhead() {
 				return
 			}
 			if n.readFor(pr); pr.Next <= l.base() {
-				n.holds.serve(id)
+				n.pins.serve(id)
 			}
 			// The answer marks the member as active, which must be true already.
 			if c := l.ahead.find(pr.Next); c != nil && c.ents != nil && pr.RecentActive && !pr.IsPaused() {
@@ -129,7 +129,7 @@ func (n *Node) readFor(pr tracker.Progress) {
 }
 
 func (n *Node) overdue(c *chunk) bool {
-	return n.holds.ticks-c.begun > readTimeouts*n.cfg.ElectionTicks
+	return n.pins.ticks-c.begun > readTimeouts*n.cfg.ElectionTicks
 }
 
 // read starts to read the span with the entry of an index. It returns nil if it cannot.
@@ -156,7 +156,7 @@ func (n *Node) read(index uint64) *chunk {
 	if reading == maxSpanReads {
 		return nil
 	}
-	c := &chunk{span: span, reading: true, begun: n.holds.ticks}
+	c := &chunk{span: span, reading: true, begun: n.pins.ticks}
 	l.ahead = append(l.ahead, c)
 	go func() { // Run does not wait for it, since the disk may hang
 		ents, err := n.cfg.Log.ReadSpan(span)
@@ -174,7 +174,7 @@ func (n *Node) read(index uint64) *chunk {
 // lose raises the floor to the end of a span that cannot be read. Members that need its entries get a snapshot.
 func (n *Node) lose(span wal.Span, err error) {
 	if old := n.mem.floor.Index; span.Last > old { // otherwise the segment may have been deleted meanwhile
-		n.holds.lose(old, span.Last, err)
+		n.pins.lose(old, span.Last, err)
 		n.mem.floor = wal.Position{Index: span.Last, Term: span.Term}
 	}
 }

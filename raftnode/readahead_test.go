@@ -16,7 +16,7 @@ import (
 func TestRaftAcceptsEmptyAnswerFromEntries(t *testing.T) {
 	for name, slow := range map[string]string{"first segment": "*.held", "later segment": "*4.held"} {
 		t.Run(name, func(t *testing.T) {
-			holdTest(t, func(t *testing.T, h *holding) {
+			pinTest(t, func(t *testing.T, h *holding) {
 				h.write(50)
 				disk := make(chan struct{})
 				finishReads := sync.OnceFunc(func() { close(disk) })

@@ -13,13 +13,13 @@ import (
 // ErrGone is wrapped by the error of [Node.ReadApplied] for entries that this member does not have any more.
 var ErrGone = errors.New("the entries are gone")
 
-// Hold moves the hold for the reader of Config.ReaderBytes to the entries after an index. It has an effect while this
+// Pin moves the pin for the reader of Config.ReaderBytes to the entries after an index. It has an effect while this
 // member leads. The followers also keep those of these entries that the leader lacks.
-func (n *Node) Hold(ctx context.Context, after uint64) error {
+func (n *Node) Pin(ctx context.Context, after uint64) error {
 	return n.wait(ctx, func() {
 		if n.role.Load().state == raft.StateLeader {
-			n.observe() // a new term would move the hold again
-			n.holds.reader = hold{need: after}
+			n.observe() // a new term would move the pin again
+			n.pins.reader = pin{need: after}
 		}
 	})
 }
@@ -72,9 +72,9 @@ func (n *Node) ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftp
 	return r.entries[from-span.First:], nil
 }
 
-// holdForReader returns the floor that the reader's hold permits, where the other holds permit the given one.
-func (h *holds) holdForReader(b budget, floor uint64) uint64 {
-	m := &hold{need: max(h.reader.need, b.floor)}
+// pinForReader returns the floor that the reader's pin permits, where the other pins permit the given one.
+func (h *pins) pinForReader(b budget, floor uint64) uint64 {
+	m := &pin{need: max(h.reader.need, b.floor)}
 	if h.cfg.ReaderBytes == 0 || m.need >= floor {
 		return floor
 	}

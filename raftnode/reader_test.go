@@ -22,19 +22,19 @@ func (h *holding) readAll(after uint64) (n int, _ error) {
 	}
 }
 
-func TestReaderHold(t *testing.T) {
+func TestReaderPin(t *testing.T) {
 	for name, end := range map[string]func(h *holding){
 		"its limit": func(h *holding) { h.write(60) },
 		"the disk":  func(h *holding) { h.spare.Store(0) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			holdTest(t, func(t *testing.T, h *holding) {
+			pinTest(t, func(t *testing.T, h *holding) {
 				h.late.restart()
 				h.same()
 				h.data.Store(0)
 				h.tune(func(c *Config) { c.ReaderBytes = 1500 << 10 })
 				after := h.lead.state().index
-				must.OK(t, h.lead.node.Hold(t.Context(), after))
+				must.OK(t, h.lead.node.Pin(t.Context(), after))
 				h.write(40)
 				if n, err := h.readAll(after); n != 40 || err != nil || h.lead.log.HeldBytes() == 0 || h.other.log.HeldBytes() == 0 {
 					t.Fatalf("read %d entries (%v); the leader holds %d bytes, a follower %d", n, err, h.lead.log.HeldBytes(), h.other.log.HeldBytes())

@@ -39,7 +39,7 @@ func (n *Node) serve(rd raft.Ready) error {
 			n.addTerm(m)
 			early = append(early, m)
 		case raftpb.MsgHeartbeat:
-			setAnnouncedHold(m, n.holds.shared.need)
+			setAnnouncedPin(m, n.pins.shared.need)
 			n.contact.report(m)
 			early = append(early, m)
 		case raftpb.MsgApp, raftpb.MsgSnap, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
@@ -166,7 +166,7 @@ func (n *Node) storeSnapshot(s *raftpb.Snapshot) error {
 	if err := n.mem.ApplySnapshot(s); err != nil {
 		return fmt.Errorf("raftnode: log in memory: %w", err)
 	}
-	n.holds.shared.need = meta.GetIndex()
+	n.pins.shared.need = meta.GetIndex()
 	n.loop.applied = max(n.loop.applied, meta.GetIndex())
 	n.loop.handed = max(n.loop.handed, meta.GetIndex())
 	n.setConf(meta.GetConfState(), meta.GetIndex())

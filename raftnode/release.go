@@ -19,7 +19,7 @@ import (
 func (n *Node) Compact(index uint64) error { return n.CompactWithin(index, n.cfg.CatchUpBytes) }
 
 // CompactWithin is Compact for a nearly full disk. It lowers Config.CatchUpBytes to catchUpBytes for the entries that
-// stay without a hold. Holds have their own limits, also those for members that are down (Config.HoldWhileDown).
+// stay without a pin. Pins have their own limits, also those for members that are down (Config.PinWhileDown).
 func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
 	return n.release(compaction{index: index, catchUpBytes: catchUpBytes}, n.diskHeadroom())
 }
@@ -27,33 +27,33 @@ func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
 // unlimitedBytes is more than any disk holds, and small enough to be added to a real size.
 const unlimitedBytes = math.MaxInt64 / 2
 
-// compaction says which entries may be removed. The zero value removes no further ones, and only reviews the holds.
+// compaction says which entries may be removed. The zero value removes no further ones, and only reviews the pins.
 type compaction struct {
 	// index is the durable position of the data file.
 	index uint64
-	// catchUpBytes limits the entries before index that stay without a hold.
+	// catchUpBytes limits the entries before index that stay without a pin.
 	catchUpBytes uint64
 }
 
 // headroom says by how many bytes the held segments may grow.
 type headroom struct {
-	// spare applies to all holds. If it is negative, the held segments must shrink.
+	// spare applies to all pins. If it is negative, the held segments must shrink.
 	spare int64
 	// extra is added for members that are not down.
 	extra int64
 }
 
-// FreeHeld deletes held segments of at least the given size, or all that it can. It ends the holds that need them.
+// FreeHeld deletes held segments of at least the given size, or all that it can. It ends the pins that need them.
 func (n *Node) FreeHeld(bytes int64) error {
 	return n.free(headroom{spare: -bytes})
 }
 
-// FreeHeldForDown is like FreeHeld, but a leader ends only the holds of members that are down.
+// FreeHeldForDown is like FreeHeld, but a leader ends only the pins of members that are down.
 func (n *Node) FreeHeldForDown(bytes int64) error {
 	return n.free(headroom{spare: -bytes, extra: unlimitedBytes})
 }
 
-// free ends the holds that do not fit into room.
+// free ends the pins that do not fit into room.
 func (n *Node) free(room headroom) error {
 	if n.cfg.Log.HeldBytes() == 0 {
 		return nil
@@ -72,7 +72,7 @@ func (n *Node) diskHeadroom() headroom {
 	}
 }
 
-// release carries out a compaction, and ends the holds that do not fit into room.
+// release carries out a compaction, and ends the pins that do not fit into room.
 func (n *Node) release(c compaction, room headroom) error {
 	held := n.cfg.Log.HeldBytes()
 	b := budget{
@@ -102,15 +102,15 @@ func (n *Node) compact(c compaction, b budget) (released, from uint64) {
 	var floor uint64
 	if n.role.Load().state == raft.StateLeader {
 		n.observe()
-		floor = n.holds.lead(b)
+		floor = n.pins.lead(b)
 	} else {
-		floor = n.holds.mirror(b)
+		floor = n.pins.mirror(b)
 	}
 	n.mem.trim(floor, b.cut)
 	return n.loop.released, floor + 1
 }
 
-// observe passes the progress of the other members to the holds of a leader, and returns it.
+// observe passes the progress of the other members to the pins of a leader, and returns it.
 func (n *Node) observe() map[uint64]tracker.Progress {
 	progress := map[uint64]tracker.Progress{}
 	n.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
@@ -118,19 +118,19 @@ func (n *Node) observe() map[uint64]tracker.Progress {
 			progress[id] = pr
 		}
 	})
-	n.holds.observe(n.role.Load().term, n.mem.floor.Index, progress)
+	n.pins.observe(n.role.Load().term, n.mem.floor.Index, progress)
 	return progress
 }
 
-// tickHolds updates the holds at a tick. Once per election timeout, it asks for a review if anything is held.
-func (n *Node) tickHolds() {
-	n.holds.ticks++
+// tickPins updates the pins at a tick. Once per election timeout, it asks for a review if anything is held.
+func (n *Node) tickPins() {
+	n.pins.ticks++
 	if n.role.Load().state == raft.StateLeader {
 		n.publishFollowers(n.observe())
 	} else {
 		n.followers.Store(nil)
 	}
-	if n.holds.ticks%n.cfg.ElectionTicks != 0 {
+	if n.pins.ticks%n.cfg.ElectionTicks != 0 {
 		return
 	}
 	if n.mem.floor.Index < max(n.loop.released, n.mem.base()) || n.cfg.Log.HeldBytes() > 0 {
@@ -138,9 +138,9 @@ func (n *Node) tickHolds() {
 	}
 }
 
-// reviewHolds ends holds and deletes their segments while nothing is written, and so nobody calls Compact. It returns
+// reviewPins ends pins and deletes their segments while nothing is written, and so nobody calls Compact. It returns
 // when the drive loop has ended.
-func (n *Node) reviewHolds() {
+func (n *Node) reviewPins() {
 	var err error
 	for {
 		select {

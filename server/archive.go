@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// archiveHold is the size of the entries that a leader holds while its archive fails, if the disk has room: more
+	// archivePin is the size of the entries that a leader holds while its archive fails, if the disk has room: more
 	// than ten minutes of 10 MB/s.
-	archiveHold = 8 << 30
+	archivePin = 8 << 30
 	// archiveFlush is the time for which a leader that stops waits for its archive.
 	archiveFlush = 3 * time.Second
 )
@@ -42,7 +42,7 @@ func (c ArchiveConfig) heldBytes() int64 {
 	if c.Archive == nil {
 		return 0
 	}
-	return archiveHold
+	return archivePin
 }
 
 // location returns that of the archive, or "" if there is none.

@@ -55,7 +55,7 @@ func (m archivedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }
 func (m archivedMember) CommitIndex() uint64 { return m.n.raft.Status().Commit }
 
 func (m archivedMember) Hold(ctx context.Context, after uint64) error {
-	return m.n.raft.Hold(ctx, after)
+	return m.n.raft.Pin(ctx, after)
 }
 
 // ReadApplied asks the other members for entries that this one lacks, because it has joined later or got a snapshot.
@@ -125,7 +125,7 @@ func (m archivedMember) ChecksumWindows(after uint64) (list []archive.ChecksumWi
 }
 
 func (m archivedMember) Snapshot(ctx context.Context) (*backend.Snapshot, int64, error) {
-	image, err := m.n.GuardedSnapshot(ctx)
+	image, err := m.n.SelfCheckingSnapshot(ctx)
 	return image, m.n.Revision(), err
 }
 

@@ -44,7 +44,7 @@ func (n *Node) backUp(ctx context.Context) error {
 		},
 		Snapshot: func(ctx context.Context) (*backend.Snapshot, int64, error) {
 			revision := n.Revision()
-			image, err := n.GuardedSnapshot(ctx)
+			image, err := n.SelfCheckingSnapshot(ctx)
 			if err == nil {
 				n.makeRoom(n.cfg.Backup.Dir, image.Size())
 			}
@@ -117,9 +117,9 @@ func (n *Node) VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error) 
 	return image, nil
 }
 
-// GuardedSnapshot is like VerifiedSnapshot, but the data are compared while WriteTo of the snapshot writes them. So
-// they are read once. WriteTo returns the error instead of writing the last bytes. ctx must last until then.
-func (n *Node) GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
+// SelfCheckingSnapshot is like VerifiedSnapshot, but the data are compared while WriteTo of the snapshot writes them.
+// So they are read once. WriteTo returns the error instead of writing the last bytes. ctx must last until then.
+func (n *Node) SelfCheckingSnapshot(ctx context.Context) (*backend.Snapshot, error) {
 	if n.data.Damage() != nil { // no transfer in vain
 		return n.VerifiedSnapshot(ctx)
 	}

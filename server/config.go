@@ -85,7 +85,7 @@ type Config struct {
 
 	SnapshotCount  uint64 // most applied entries between two releases of the WAL; 0 = 10000
 	CatchUpEntries uint64 // applied entries kept for slow members; 0 = 5000
-	HoldWhileDown  bool   // hold entries for members that are down even if CatchUpEntries is below its default
+	PinWhileDown   bool   // hold entries for members that are down even if CatchUpEntries is below its default
 	SnapshotRate   int64  // bytes per second of the data files sent to other members, together; 0 = no limit
 
 	QuotaBytes      int64 // maximum size of live data in the data file; 0 = 2 GiB, negative = none

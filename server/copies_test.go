@@ -153,7 +153,7 @@ func TestCopiesReplaceAllMembers(t *testing.T) {
 		c.ready(c.nodes[3])
 		c.has(3, "old")
 
-		// The originals return, and remember their copies. These are no rivals.
+		// The originals return, and remember their copies. These are no competitors.
 		for k := 3; k < 6; k++ {
 			c.ready(c.nodes[k])
 		}

@@ -46,7 +46,7 @@ func TestFlipDuringCopy(t *testing.T) {
 	}
 	for name, copyTo := range map[string]copier{
 		"client or backup": func(ctx context.Context, n *Node, w io.Writer) error {
-			image, err := n.GuardedSnapshot(ctx)
+			image, err := n.SelfCheckingSnapshot(ctx)
 			return write(w, image, err)
 		},
 		"verified before": func(ctx context.Context, n *Node, w io.Writer) error {

@@ -100,7 +100,7 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 	if r.Replaces != 0 {
 		members, err = s.n.Members.changes.Readmit(ctx, r.Replaces, r.Id, r.PeerUrls)
 	} else {
-		members, err = s.n.Members.changes.Admit(ctx, membership.Applicant{
+		members, err = s.n.Members.changes.Admit(ctx, membership.Joiner{
 			ID:         r.Id,
 			Name:       claimedName(info, r.Name),
 			PeerURLs:   r.PeerUrls,

@@ -129,7 +129,7 @@ func TestAdmission(t *testing.T) {
 					if n == nil {
 						continue
 					}
-					_, err := n.Members.changes.Admit(t.Context(), membership.Applicant{ID: id, PeerURLs: []string{url}})
+					_, err := n.Members.changes.Admit(t.Context(), membership.Joiner{ID: id, PeerURLs: []string{url}})
 					if errors.Is(err, errs.ErrNotLeader) {
 						continue
 					}
@@ -141,9 +141,9 @@ func TestAdmission(t *testing.T) {
 				return false
 			})
 		}
-		lobby := func(i int, id uint64) *peer.Lobby {
+		startup := func(i int, id uint64) *peer.StartupServer {
 			c.listen(i)
-			l := peer.NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+			l := peer.NewStartupServer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 				return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: id, PeerUrls: c.cfgs[i].PeerURLs}}, nil
 			})
 			l.Serve(c.cfgs[i].PeerListeners[0])
@@ -157,7 +157,7 @@ func TestAdmission(t *testing.T) {
 		refused(id, "nonsense", "URL")
 		c.stop(down)
 		refused(id, url, "cannot be reached")
-		l := lobby(down, id+1)
+		l := startup(down, id+1)
 		refused(id, url, "another member answers")
 		if err := l.Close(); err != nil {
 			t.Error(err)

@@ -18,7 +18,7 @@ import (
 // holdsWhileDown reports whether entries are held for members that are down. An operator who has lowered
 // CatchUpEntries wants a short log, for example to test snapshots.
 func (c Config) holdsWhileDown() bool {
-	return c.HoldWhileDown || c.CatchUpEntries >= raftnode.DefaultCatchUpEntries && c.CatchUpEntries != raftnode.NoCatchUp
+	return c.PinWhileDown || c.CatchUpEntries >= raftnode.DefaultCatchUpEntries && c.CatchUpEntries != raftnode.NoCatchUp
 }
 
 // dataBytes returns the size of the live data.
@@ -78,8 +78,8 @@ func (n *Node) holds() (list []*coorddpb.Hold) {
 	return list
 }
 
-// registerHolds registers the metrics of members that catch up.
-func registerHolds(r *registry, n *Node) {
+// registerPins registers the metrics of members that catch up.
+func registerPins(r *registry, n *Node) {
 	const help = "Size of the entries that another member lacks, by their source: memory, disk or snapshot. Only the leader has it."
 	r.gaugeVecFunc("coordd_follower_behind_bytes", help, []string{"To", "source"}, func(emit emitFunc) {
 		for _, f := range n.raft.Followers() {

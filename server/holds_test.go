@@ -96,7 +96,7 @@ func TestHeldSegmentsYieldToCopies(t *testing.T) {
 		c := newCluster(t, 3)
 		for i := range c.cfgs {
 			cfg := &c.cfgs[i]
-			cfg.SnapshotCount, cfg.CatchUpEntries, cfg.HoldWhileDown = 5, 1, true
+			cfg.SnapshotCount, cfg.CatchUpEntries, cfg.PinWhileDown = 5, 1, true
 			cfg.SegmentBytes, cfg.FS, cfg.UnsafeNoFsync = 64<<10, sizedFS{vfs.OS(), free}, true
 		}
 		c.run()

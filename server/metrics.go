@@ -197,7 +197,7 @@ func registerNode(r *registry, n *Node) error {
 	registerQuotas(r, n)
 	registerGrayFailures(r, n)
 	registerQueues(r, n)
-	registerHolds(r, n)
+	registerPins(r, n)
 	registerArchive(r, n)
 	registerBackups(r, n)
 	registerHealth(r, n)

@@ -409,7 +409,7 @@ func TestRestoreMemberByMember(t *testing.T) {
 	})
 }
 
-// If both sides serve, both raise the alarm until one is stopped. A restored copy elsewhere is no rival.
+// If both sides serve, both raise the alarm until one is stopped. A restored copy elsewhere is no competitor.
 func TestAlarmWhileBothServe(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -38,7 +38,7 @@ func (n *Node) newRaft(
 		CatchUpEntries: n.cfg.CatchUpEntries,
 		Log:            n.store.Log,
 		Start:          n.store.Start,
-		HoldWhileDown:  n.cfg.holdsWhileDown(),
+		PinWhileDown:   n.cfg.holdsWhileDown(),
 		DataBytes:      n.dataBytes,
 		Spare:          quota.Reserve.Spare,
 		DownMargin:     space.DownMargin,

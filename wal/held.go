@@ -191,7 +191,7 @@ func (x *index) released(held bool) {
 }
 
 // yieldSpace deletes the held segments if the disk is nearly full. The member may have stopped for that reason, and
-// would then wait for space that it can free itself. Holds for members that are down leave more space than this limit,
+// would then wait for space that it can free itself. Pins for members that are down leave more space than this limit,
 // so they survive a restart.
 func (l *Log) yieldSpace() {
 	if l.HeldBytes() == 0 {

@@ -35,8 +35,8 @@ func MissingPassword(ctx context.Context, c *client.Client, user string) bool {
 	return loginOf(ctx, c, user) == byCertificate
 }
 
-// ChangePassword sets the password of a user, and returns [ErrUselessPassword] if the user cannot log in with it. caller is the user
-// with whose password the client has logged in, or "".
+// ChangePassword sets the password of a user, and returns [ErrUselessPassword] if the user cannot log in with it.
+// caller is the user with whose password the client has logged in, or "".
 func ChangePassword(ctx context.Context, c *client.Client, caller, user, password string) (*rpcpb.AuthUserChangePasswordResponse, error) {
 	useless := fmt.Errorf("user %q %w", user, ErrUselessPassword)
 	login := loginOf(ctx, c, user)

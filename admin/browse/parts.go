@@ -56,7 +56,8 @@ func (ps HistoryParts) Count(ctx context.Context, rev int64) (count, current int
 // errStopped ends the reads of an iterator whose caller has left its loop.
 var errStopped = errors.New("the iteration has ended")
 
-// At is like [HistoryKeys.At]. It reads the heads of the next parts ahead, so a small part costs no round trip of its own.
+// At is like [HistoryKeys.At]. It reads the heads of the next parts ahead, so a small part costs no round trip of its
+// own.
 func (ps HistoryParts) At(ctx context.Context, rev int64) iter.Seq2[*kvpb.KeyValue, error] {
 	if len(ps) == 1 {
 		return ps[0].At(ctx, rev)

@@ -1,18 +1,19 @@
 package locklist
 
-// This part, the files servicelist*.go, finds periodic jobs and groups of instances, and decides which of them have a problem. The
-// commands locks and doctor, the console and the metrics use it, so that they show the same.
+// This part, the files servicelist*.go, finds periodic jobs and groups of instances, and decides which of them have a
+// problem. The commands locks and doctor, the console and the metrics use it, so that they show the same.
 //
 // No index has jobs or groups, so a search reads the names of all keys in a range. It makes ordinary calls of a client.
 // So it has the permissions of its user, and works with etcd and through proxies.
 //
-// A search leaves out a group with more than [MaxServiceBytes] of keys and values. To judge a shard without an owner, it needs
-// the last 30 s of the history, with times. After a slow search, the metrics keep its result for up to four minutes.
-// Each check of doctor names ten jobs or groups, and counts the rest. go test -bench ServiceSearch measures a search.
+// A search leaves out a group with more than [MaxServiceBytes] of keys and values. To judge a shard without an owner,
+// it needs the last 30 s of the history, with times. After a slow search, the metrics keep its result for up to four
+// minutes. Each check of doctor names ten jobs or groups, and counts the rest. go test -bench ServiceSearch measures a
+// search.
 //
-// Each job and group is read at a revision of its own. A search that leaves anything out sets [ServiceSearch.Cut]. The package
-// keeps nothing between searches. Package fanout reads several jobs and groups at a time, but only the goroutine of
-// the caller changes a [ServiceSearch].
+// Each job and group is read at a revision of its own. A search that leaves anything out sets [ServiceSearch.Cut]. The
+// package keeps nothing between searches. Package fanout reads several jobs and groups at a time, but only the
+// goroutine of the caller changes a [ServiceSearch].
 
 import (
 	"bytes"

@@ -97,7 +97,8 @@ func (t trusting) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// dialBucket connects to a server. Package http lets it continue after its request, and gives the connection to the next one.
+// dialBucket connects to a server. Package http lets it continue after its request, and gives the connection to the
+// next one.
 func dialBucket(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dial.Longest)
 	defer cancel()

@@ -27,14 +27,14 @@
 // # Full quotas
 //
 // A full store or prefix refuses the put that asks for a key, but deletions must work, because they
-// make room. So with its first leasing key, a KV also creates a bell: the key prefix + "\x00bell-" +
+// make room. So with its first leasing key, a KV also creates a recall key: the key prefix + "\x00bell-" +
 // the id of its lease, attached to that lease. A write without puts that has no space to ask deletes
-// the holder's bell instead. The holder then gives up all its keys, and continues with a new lease.
-// The writer still waits until the leasing key is gone, so the guarantee does not depend on bells.
+// the holder's recall key instead. The holder then gives up all its keys, and continues with a new lease.
+// The writer still waits until the leasing key is gone, so the guarantee does not depend on recall keys.
 //
-// A holder has no bell if it uses etcd's package, or may write only a part of
+// A holder has no recall key if it uses etcd's package, or may write only a part of
 // the leasing prefix. At a full quota, the deletion of its keys fails with [ErrHeld] and
-// errs.ErrNoSpace. The same happens if the writer may not delete the bell.
+// errs.ErrNoSpace. The same happens if the writer may not delete the recall key.
 //
 // # Rules
 //
@@ -91,7 +91,7 @@
 //
 // # Goroutines and locks
 //
-// Each KV has one goroutine for its lease, from New to Close, one for its bell, one for each key
+// Each KV has one goroutine for its lease, from New to Close, one for its recall key, one for each key
 // that it holds, and one for each key that it tries to hold. The latter does not end with the context of a caller,
 // which would leave the outcome unknown. All of them end with the lease at the latest, and Close
 // waits for them. KV.mu guards all state and is not held during calls to a server. Reads from

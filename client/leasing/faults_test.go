@@ -22,7 +22,7 @@ func TestCutOff(t *testing.T) {
 		b, _ := w.party()
 		_, err := w.plain.Put(w.ctx, "k", "old")
 		must.OK(w, err)
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		cc.cut()
 		w.want(a, "k", "old") // others cannot have changed it
 		start, written := time.Now(), make(chan time.Duration, 1)
@@ -52,7 +52,7 @@ func TestCutOff(t *testing.T) {
 		}
 		cc.heal()
 		w.want(a, "k", "new")
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		w.want(a, "k", "new")
 	})
 }
@@ -67,7 +67,7 @@ func TestDead(t *testing.T) {
 		a, err := leasing.New(w.ctx, c, prefix)
 		must.OK(w, err)
 		b, _ := w.party()
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		must.OK(w, c.Close())
 		synctest.Wait()
 		if _, err := a.Get(w.ctx, "k"); !errors.Is(err, client.ErrClosed) {
@@ -84,7 +84,7 @@ func TestDead(t *testing.T) {
 func TestRevoked(t *testing.T) {
 	run(t, func(w *world) {
 		kv, _ := w.party(leasing.WithRest(0))
-		w.hold(kv, "k")
+		w.leasedKey(kv, "k")
 		leases, err := w.plain.Leases(w.ctx)
 		must.OK(w, err)
 		_, err = w.plain.Revoke(w.ctx, client.LeaseID(leases.Leases[0].ID))
@@ -94,7 +94,7 @@ func TestRevoked(t *testing.T) {
 			t.Error("held without a leasing key")
 		}
 		time.Sleep(leasing.DefaultTTL) // until a renewal has failed
-		w.hold(kv, "k")
+		w.leasedKey(kv, "k")
 		if w.leasingKeys() != 1 {
 			t.Error("held without a leasing key")
 		}
@@ -138,7 +138,7 @@ func TestWriteUnderWay(t *testing.T) {
 		a, cc := w.party()
 		_, err := w.plain.Put(w.ctx, "k", "old")
 		must.OK(w, err)
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		write := puts("k", "new")
 		cc.fates(func(method string, req any) fate {
 			if write(method, req) {
@@ -175,7 +175,7 @@ func TestWriteUnderWay(t *testing.T) {
 func TestReplyOvertaken(t *testing.T) {
 	run(t, func(w *world) {
 		a, cc := w.party()
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		messages := 0
 		slow := func() time.Duration {
 			messages++
@@ -212,7 +212,7 @@ func TestUnknownWrite(t *testing.T) {
 			run(t, func(w *world) {
 				a, cc := w.party(leasing.WithRest(0))
 				b, _ := w.party()
-				w.hold(a, "k")
+				w.leasedKey(a, "k")
 				cc.fates(once(puts("k", "unknown"), f))
 				if _, err := a.Put(w.ctx, "k", "unknown"); !errors.Is(err, client.ErrUnknownOutcome) {
 					t.Fatalf("%v, want ErrUnknownOutcome", err)
@@ -223,7 +223,7 @@ func TestUnknownWrite(t *testing.T) {
 				w.want(a, "k", map[fate]string{lost: "unknown", late: ""}[f])
 				_, err := b.Put(w.ctx, "k", "known")
 				must.OK(w, err)
-				w.hold(a, "k")
+				w.leasedKey(a, "k")
 				cc.arrive()
 				w.want(a, "k", "known")
 				w.want(b, "k", "known")
@@ -239,7 +239,7 @@ func TestUnknownTake(t *testing.T) {
 			run(t, func(w *world) {
 				a, cc := w.party(leasing.WithRest(0))
 				b, _ := w.party()
-				w.hold(a, "other")
+				w.leasedKey(a, "other")
 				cc.fates(once(puts(prefix+"k", ""), f))
 				w.want(a, "k", "")
 				synctest.Wait()
@@ -251,8 +251,8 @@ func TestUnknownTake(t *testing.T) {
 					t.Errorf("a writer waited for %v", took)
 				}
 				w.want(a, "k", "v")
-				w.hold(a, "other")
-				w.hold(a, "k")
+				w.leasedKey(a, "other")
+				w.leasedKey(a, "k")
 				w.want(a, "k", "v")
 			})
 		})
@@ -264,7 +264,7 @@ func TestUnknownGiveUp(t *testing.T) {
 	run(t, func(w *world) {
 		a, cc := w.party()
 		b, _ := w.party()
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		n := 0
 		cc.fates(func(_ string, req any) fate {
 			if r, ok := req.(*rpcpb.TxnRequest); ok && r.Success[0].GetRequestDeleteRange() != nil && n < 3 {
@@ -275,7 +275,7 @@ func TestUnknownGiveUp(t *testing.T) {
 		})
 		_, err := b.Put(w.ctx, "k", "v")
 		must.OK(w, err)
-		w.hold(b, "k")
+		w.leasedKey(b, "k")
 		cc.arrive()
 		if synctest.Wait(); n != 3 || !b.Holds("k") || w.leasingKeys() != 1 {
 			t.Errorf("after %d failures: the hold of another was given up", n)
@@ -288,8 +288,8 @@ func TestUnknownAsk(t *testing.T) {
 	run(t, func(w *world) {
 		a, _ := w.party()
 		b, cc := w.party()
-		w.hold(a, "k1")
-		w.hold(a, "k2")
+		w.leasedKey(a, "k1")
+		w.leasedKey(a, "k2")
 		asks := 0
 		cc.fates(func(_ string, req any) fate {
 			if r, ok := req.(*rpcpb.TxnRequest); ok && len(r.Compare) == 0 && asks == 0 {
@@ -303,9 +303,9 @@ func TestUnknownAsk(t *testing.T) {
 		if asks != 1 {
 			t.Error("nothing was lost")
 		}
-		w.hold(b, "k1")
+		w.leasedKey(b, "k1")
 		cc.arrive()
-		w.hold(b, "k1")
+		w.leasedKey(b, "k1")
 		if synctest.Wait(); !b.Holds("k1") {
 			t.Error("a late request asked for a hold that was taken after it")
 		}

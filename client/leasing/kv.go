@@ -65,7 +65,7 @@ type KV struct {
 	mu sync.RWMutex // guards the fields below
 	// session has the lease of all holds. It is nil while there is none.
 	session *session
-	held    map[string]*hold
+	held    map[string]*leasedKey
 	// taking are the keys that the KV tries to hold. The channel is closed when the attempt has
 	// ended.
 	taking  map[string]chan struct{}
@@ -89,7 +89,7 @@ func New(ctx context.Context, c *client.Client, prefix string, opts ...Option) (
 		rest:    DefaultRest,
 		maxKeys: DefaultMaxKeys,
 		ended:   make(chan struct{}),
-		held:    map[string]*hold{},
+		held:    map[string]*leasedKey{},
 		taking:  map[string]chan struct{}{},
 		resting: map[string]bool{},
 		header:  new(rpcpb.ResponseHeader),

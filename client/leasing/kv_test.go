@@ -29,8 +29,8 @@ func TestFromMemory(t *testing.T) {
 			_, err := w.plain.Put(w.ctx, "there", v)
 			must.OK(w, err)
 		}
-		w.hold(kv, "there")
-		w.hold(kv, "missing")
+		w.leasedKey(kv, "there")
+		w.leasedKey(kv, "missing")
 		cc.counted(get)
 		for _, key := range []string{"there", "missing"} {
 			for i, opts := range [][]client.GetOption{
@@ -86,8 +86,8 @@ func TestTxnFromMemory(t *testing.T) {
 			_, err := w.plain.Put(w.ctx, "a", "2")
 			must.OK(w, err)
 		}
-		w.hold(kv, "a")
-		w.hold(kv, "b")
+		w.leasedKey(kv, "a")
+		w.leasedKey(kv, "b")
 		then := []client.Op{client.OpGet("a"), client.OpTxn([]client.Cmp{client.KeyExists("b")}, nil, []client.Op{client.OpGet("b"), client.OpGet("a")})}
 		otherwise := []client.Op{client.OpGet("b", client.WithCountOnly())}
 		for _, c := range conditions() {
@@ -196,7 +196,7 @@ func TestHandOver(t *testing.T) {
 	run(t, func(w *world) {
 		a, _ := w.party()
 		b, cc := w.party()
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		w.want(b, "k", "")
 		cc.counted(txn)
 		_, err := b.Put(w.ctx, "k", "1")
@@ -248,12 +248,12 @@ func TestDeleteRange(t *testing.T) {
 			key := fmt.Sprintf("k%03d", i)
 			_, err := w.plain.Put(w.ctx, key, "v")
 			must.OK(w, err)
-			w.hold([]*leasing.KV{a, b}[i%2], key)
+			w.leasedKey([]*leasing.KV{a, b}[i%2], key)
 		}
 		_, err := w.plain.Put(w.ctx, "z", "v")
 		must.OK(w, err)
-		w.hold(a, "z")
-		w.hold(a, "k9") // does not exist, and is in the range
+		w.leasedKey(a, "z")
+		w.leasedKey(a, "k9") // does not exist, and is in the range
 		r, err := b.Delete(w.ctx, "k", client.WithRange("m"), client.WithPrevKV())
 		must.OK(w, err)
 		if r.Deleted != 130 || len(r.PrevKvs) != 130 {
@@ -313,7 +313,7 @@ func TestLargeTxn(t *testing.T) {
 		for i := range most {
 			key := fmt.Sprint("k", i)
 			ops = append(ops, client.OpPut(key, "v"))
-			w.hold(a, key)
+			w.leasedKey(a, key)
 		}
 		// Write keys that the KV holds, keys that another one holds, and keys without a holder.
 		for i, kv := range []*leasing.KV{a, b, a} {
@@ -339,7 +339,7 @@ func TestKeyOnALease(t *testing.T) {
 		kv, _ := w.party(leasing.WithRest(0))
 		l, err := w.plain.Grant(w.ctx, 3)
 		must.OK(w, err)
-		w.hold(kv, "k")
+		w.leasedKey(kv, "k")
 		_, err = kv.Put(w.ctx, "k", "1", client.WithLease(client.LeaseID(l.ID)))
 		must.OK(w, err)
 		w.want(kv, "k", "1")
@@ -361,7 +361,7 @@ func TestHeld(t *testing.T) {
 	run(t, func(w *world) {
 		a, cc := w.party()
 		b, _ := w.party()
-		w.hold(a, "k")
+		w.leasedKey(a, "k")
 		cc.cut()
 		ctx, cancel := context.WithTimeout(w.ctx, time.Second)
 		defer cancel()

@@ -85,8 +85,8 @@ func (w *world) want(kv *leasing.KV, key, value string) {
 	}
 }
 
-// hold makes a KV hold a key.
-func (w *world) hold(kv *leasing.KV, key string) {
+// leasedKey makes a KV hold a key.
+func (w *world) leasedKey(kv *leasing.KV, key string) {
 	w.Helper()
 	for !kv.Holds(key) {
 		_ = w.value(kv, key)
@@ -94,7 +94,7 @@ func (w *world) hold(kv *leasing.KV, key string) {
 	}
 }
 
-// leasingKeys returns the number of leasing keys, without bells.
+// leasingKeys returns the number of leasing keys, without recall keys.
 func (w *world) leasingKeys() int64 {
 	w.Helper()
 	r, err := w.plain.Get(w.ctx, prefix+"\x01", client.WithRange(prefix+"\xff"), client.WithCountOnly())

@@ -19,10 +19,10 @@ const askAtOnce = 100
 
 // attempt is one attempt of a write.
 type attempt struct {
-	own   []*hold  // single keys that this KV holds
-	free  []string // single keys that this KV does not hold
-	spans []span   // ranges
-	full  bool     // a quota is reached, so the attempt must contain no put
+	own   []*leasedKey // single keys that this KV holds
+	free  []string     // single keys that this KV does not hold
+	spans []span       // ranges
+	full  bool         // a quota is reached, so the attempt must contain no put
 }
 
 // write runs operations that write to spans as soon as no other KV holds any of their keys. The
@@ -43,7 +43,7 @@ func (kv *KV) write(ctx context.Context, spans []span, ops ...client.Op) (*rpcpb
 			r.Responses = r.Responses[:len(ops)]
 			return r, nil
 		case a.full:
-			err = kv.ringAndWait(ctx, found, r.Header.Revision, noSpace)
+			err = kv.recallAndWait(ctx, found, r.Header.Revision, noSpace)
 		default:
 			err = kv.askAndWait(ctx, found, r.Header.Revision)
 		}
@@ -171,7 +171,7 @@ func (kv *KV) done(a *attempt, n int, r *rpcpb.TxnResponse, err error) (found ma
 
 // updateLocked updates the pair of a held key after a write at a revision, unless a newer pair is
 // known.
-func (kv *KV) updateLocked(h *hold, rev int64, r *rpcpb.RangeResponse) {
+func (kv *KV) updateLocked(h *leasedKey, rev int64, r *rpcpb.RangeResponse) {
 	if rev > h.at {
 		h.pair = nil
 		h.at = rev

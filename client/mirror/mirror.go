@@ -173,11 +173,11 @@ type run struct {
 	around []overlap
 	// searchDue means that findSourceInCopy must run before the next change.
 	searchDue bool
-	// witness is a condition that holds only in the namespace of the copy, or empty; see sendUnrecorded.
-	witness []client.Cmp
-	// unwitnessed means that deletions have followed the witness, which a restored destination could lack.
-	unwitnessed bool
-	// writeOnly means that the user may not read the copy, so there can be no witness.
+	// proof is a condition that holds only in the namespace of the copy, or empty; see sendUnrecorded.
+	proof []client.Cmp
+	// staleProof means that deletions have followed the proof, which a restored destination could lack.
+	staleProof bool
+	// writeOnly means that the user may not read the copy, so there can be no proof.
 	writeOnly bool
 }
 

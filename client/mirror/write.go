@@ -105,34 +105,34 @@ func (r *run) commitUnrecorded(ctx context.Context, changes []change) error {
 }
 
 // sendUnrecorded sends the transaction of commitUnrecorded. No record ties it to the namespace of the copy, so the last
-// key that the mirror has put serves as a witness. If there is none, if it has changed, or if it is not from the last
+// key that the mirror has put serves as a proof. If there is none, if it has changed, or if it is not from the last
 // transaction, the mirror asks the destination what it is.
 func (r *run) sendUnrecorded(ctx context.Context, changes []change) (*rpcpb.TxnResponse, error) {
-	if r.witness == nil || r.unwitnessed {
+	if r.proof == nil || r.staleProof {
 		if err := r.m.checkDestination(ctx); err != nil {
 			return nil, err
 		}
 	}
-	conditions := append([]client.Cmp{client.ModRevision(r.key).Equal(0)}, r.witness...)
+	conditions := append([]client.Cmp{client.ModRevision(r.key).Equal(0)}, r.proof...)
 	resp, err := r.m.to.Txn(ctx).If(conditions...).Then(operations(changes)...).Commit()
 	denied := errors.Is(err, errs.ErrPermissionDenied)
-	if r.witness != nil && (denied || err == nil && !resp.Succeeded) {
-		r.witness = nil
+	if r.proof != nil && (denied || err == nil && !resp.Succeeded) {
+		r.proof = nil
 		r.writeOnly = denied
 		return r.sendUnrecorded(ctx, changes)
 	}
 	if err != nil || r.writeOnly {
 		return resp, err
 	}
-	unproven := r.witness == nil
-	r.unwitnessed = true
+	unproven := r.proof == nil
+	r.staleProof = true
 	for _, c := range changes {
 		if !c.remove {
-			r.unwitnessed = false
-			r.witness = []client.Cmp{client.ModRevision(c.key).Equal(resp.Header.Revision)}
+			r.staleProof = false
+			r.proof = []client.Cmp{client.ModRevision(c.key).Equal(resp.Header.Revision)}
 		}
 	}
-	if unproven && r.witness != nil {
+	if unproven && r.proof != nil {
 		return resp, r.m.checkDestination(ctx)
 	}
 	return resp, nil

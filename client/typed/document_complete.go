@@ -7,9 +7,9 @@ import (
 	"reflect"
 )
 
-// completeJSON returns stored with the fields of defaults that it lacks, and the paths of the fields that t lacks. defaults
-// is nil, or an encoded value of type t. Complete refuses a repeated name, and null in place of the whole value, unless
-// t is a type such as a map or a slice.
+// completeJSON returns stored with the fields of defaults that it lacks, and the paths of the fields that t lacks.
+// defaults is nil, or an encoded value of type t. Complete refuses a repeated name, and null in place of the whole
+// value, unless t is a type such as a map or a slice.
 func completeJSON(t reflect.Type, stored, defaults []byte) (complete []byte, unknown []string, err error) {
 	var data text
 	if err := unmarshalJSON(stored, &data); err != nil {

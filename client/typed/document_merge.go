@@ -8,8 +8,8 @@ import (
 )
 
 // mergeJSON returns stored with the changes that make it decode like data, the encoding of a value of type t. All else
-// stays, also what t cannot hold: unknown fields, and the digits of large numbers. If that is impossible, mergeJSON returns
-// an error. The result has the fields of defaults, even if their tags omit them.
+// stays, also what t cannot hold: unknown fields, and the digits of large numbers. If that is impossible, mergeJSON
+// returns an error. The result has the fields of defaults, even if their tags omit them.
 //
 // stored is nil, or decodes as t. defaults is nil, or an encoded value of type t.
 func mergeJSON(t reflect.Type, data, stored, defaults []byte) ([]byte, error) {

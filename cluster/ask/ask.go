@@ -43,7 +43,7 @@ type Network interface {
 	// Answer passes calls of Found by others to found, until stop is called. It is for a member
 	// without a cluster.
 	Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error)
-	// LastCaller is [peer.Lobby.LastCaller] for the calls since Answer.
+	// LastCaller is [peer.StartupServer.LastCaller] for the calls since Answer.
 	LastCaller() (urls []string, at time.Time)
 }
 

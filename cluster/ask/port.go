@@ -15,11 +15,11 @@ type Port struct {
 	Dialing peer.Dialing
 	// Listeners are the listeners on which Answer serves.
 	Listeners []*transport.Relay
-	Reason    func() string // see peer.Lobby.Reason; may be nil
-	Empty     bool          // see peer.Lobby.Empty; may be changed before Answer
+	Reason    func() string // see peer.StartupServer.Reason; may be nil
+	Empty     bool          // see peer.StartupServer.Empty; may be changed before Answer
 
 	questions atomic.Pointer[peer.Questions] // keeps connections for Found while Answer serves
-	lobby     atomic.Pointer[peer.Lobby]
+	startup   atomic.Pointer[peer.StartupServer]
 }
 
 func (p *Port) dialing(to Address) peer.Dialing {
@@ -48,26 +48,26 @@ func (p *Port) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*pe
 
 // Answer implements [Network].
 func (p *Port) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
-	lobby := peer.NewLobby(found)
-	lobby.Reason = p.Reason
-	lobby.Empty = p.Empty
+	startup := peer.NewStartupServer(found)
+	startup.Reason = p.Reason
+	startup.Empty = p.Empty
 	for _, ln := range p.Listeners {
-		lobby.Serve(ln.Turn())
+		startup.Serve(ln.Turn())
 	}
 	questions := new(peer.Questions)
 	p.questions.Store(questions)
-	p.lobby.Store(lobby)
+	p.startup.Store(startup)
 	return func() error {
 		p.questions.Store(nil)
 		questions.Close()
-		return lobby.Close()
+		return startup.Close()
 	}
 }
 
 // LastCaller implements [Network].
 func (p *Port) LastCaller() (urls []string, at time.Time) {
-	if lobby := p.lobby.Load(); lobby != nil {
-		return lobby.LastCaller()
+	if startup := p.startup.Load(); startup != nil {
+		return startup.LastCaller()
 	}
 	return nil, time.Time{}
 }

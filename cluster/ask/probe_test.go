@@ -44,12 +44,12 @@ func TestProbeOfWaitingMembers(t *testing.T) {
 		WithWAL:      {Damaged, 9, must.Get(damaged.WithDetails(&peerpb.InfoResponse{ClusterId: 9}))(t)},
 	} {
 		ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
-		lobby := peer.NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+		startup := peer.NewStartupServer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 			return &peerpb.FoundResponse{ClusterId: c.cluster}, c.refusal.Err()
 		})
-		lobby.Serve(ln)
+		startup.Serve(ln)
 		got := Prober{new(Port), Dial, patient}.Probe(t.Context(), Address{URL: "http://" + ln.Addr().String()})
-		must.OK(t, lobby.Close())
+		must.OK(t, startup.Close())
 		wantFinding(t, got, c.presence, cause)
 		if got.Info.GetClusterId() != c.cluster {
 			t.Errorf("%s: the peer info is %v", cause, got.Info)

@@ -25,7 +25,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 )
 
-// Cluster is what one witness shows of a cluster. A field is zero if the witness does not show it.
+// Cluster is what one reporter shows of a cluster. A field is zero if the reporter does not show it.
 type Cluster struct {
 	ID     uint64
 	Origin uint64
@@ -39,20 +39,20 @@ type Cluster struct {
 	IsCopy bool
 	Source uint64
 
-	// Witness is the member whose data these are. Members are the ids of the members, and Former those of the
+	// Reporter is the member whose data these are. Members are the ids of the members, and Former those of the
 	// predecessor's. These three stand in for origins that are missing.
-	Witness         uint64
+	Reporter        uint64
 	Members, Former []uint64
 }
 
 // Of returns the cluster of a running member. A nil peer info gives the zero value, which is related to nothing.
 func Of(info *peerpb.InfoResponse) Cluster {
 	c := Cluster{
-		ID:      info.GetClusterId(),
-		Origin:  info.GetOrigin(),
-		Spans:   SpansOf(info),
-		Witness: info.GetMemberId(),
-		Members: idsOf(info.GetMembers()),
+		ID:       info.GetClusterId(),
+		Origin:   info.GetOrigin(),
+		Spans:    SpansOf(info),
+		Reporter: info.GetMemberId(),
+		Members:  idsOf(info.GetMembers()),
 	}
 	return c.After(info.GetPredecessor())
 }
@@ -174,7 +174,7 @@ func (c Cluster) Succeeds(other Cluster) bool {
 	if c.Predecessor != 0 && other.Origin != 0 {
 		return c.Predecessor == other.Origin && c.Origin != other.Origin
 	}
-	return slices.Contains(c.Former, other.Witness) && !slices.Contains(c.Members, other.Witness)
+	return slices.Contains(c.Former, other.Reporter) && !slices.Contains(c.Members, other.Reporter)
 }
 
 // SharesPredecessor reports whether both have begun with data of a third cluster.

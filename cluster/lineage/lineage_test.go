@@ -39,8 +39,8 @@ func TestRelate(t *testing.T) {
 		"copy and rebuild":      {c{Origin: 8, IsCopy: true, Source: 7}, c{Origin: 9, Predecessor: 7}, Unrelated},
 		"two copies":            {c{Origin: 8, Source: 7}, c{Origin: 9, Source: 7}, Unrelated},
 		"rebuilt copy":          {c{Origin: 9, IsCopy: true, Source: 7, Predecessor: 8}, c{Origin: 7}, Copy},
-		"from level 1":          {c{ID: 2, Origin: 8, Former: ids(4, 5)}, c{ID: 1, Witness: 5}, Successor},
-		"its own member":        {c{ID: 2, Origin: 8, Former: ids(5), Members: ids(5)}, c{ID: 1, Witness: 5}, Unrelated},
+		"from level 1":          {c{ID: 2, Origin: 8, Former: ids(4, 5)}, c{ID: 1, Reporter: 5}, Successor},
+		"its own member":        {c{ID: 2, Origin: 8, Former: ids(5), Members: ids(5)}, c{ID: 1, Reporter: 5}, Unrelated},
 		"twice from level 1":    {c{Origin: 8, Former: ids(4, 5)}, c{Origin: 9, Former: ids(5)}, Sibling},
 	} {
 		if got := Relate(r.a, r.b); got != r.want {
@@ -75,7 +75,7 @@ func TestUndoReplacesBothClusters(t *testing.T) {
 
 func TestBeside(t *testing.T) {
 	type c = Cluster
-	production := c{ID: 1, Origin: 7, Witness: 4}
+	production := c{ID: 1, Origin: 7, Reporter: 4}
 	staging := c{ID: 2, Origin: 8, IsCopy: true, Source: 7}
 	rebuilt := c{ID: 4, Origin: 11, IsCopy: true, Source: 7, Predecessor: 8}
 	for name, r := range map[string]struct {

@@ -37,7 +37,7 @@ func restoredAt(from *peerInfo, origin uint64, machines ...uint64) *peerInfo {
 	return c
 }
 
-func TestOnlyProofMakesARival(t *testing.T) {
+func TestOnlyProofMakesACompetitor(t *testing.T) {
 	first := clusterAt(1, 1, 2, 3)
 	second := restoredAt(first, 2, 1, 2, 3)
 	moved := func(c *peerInfo, machines ...uint64) *peerInfo {

@@ -22,7 +22,7 @@ func meet(t *testing.T, files vfs.FS, other *peerInfo, want Verdict) {
 	}
 }
 
-func TestOverruleOfARivalKeepsTheFloor(t *testing.T) {
+func TestOverruleOfACompetitorKeepsTheFloor(t *testing.T) {
 	for _, floorFirst := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			files, newer := simfs.NewMem(), infoOf(2, "good", "starting")

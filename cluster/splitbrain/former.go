@@ -38,9 +38,9 @@ type Former struct {
 	QuarantineReason string // why the member is quarantined, or ""
 	// Predecessor is the cluster whose place that of the member has taken, or nil.
 	Predecessor *peerpb.Predecessor
-	// Rival is the peer info of the cluster for which the member is quarantined, or nil.
-	Rival *peerpb.InfoResponse
-	spans []span
+	// Competitor is the peer info of the cluster for which the member is quarantined, or nil.
+	Competitor *peerpb.InfoResponse
+	spans      []span
 }
 
 // Lineage returns the cluster as the record shows it.
@@ -56,7 +56,7 @@ func Recall(files vfs.FS, dir string) (Former, error) {
 		f.QuarantineReason = "it stands aside: " + r.Reason
 	}
 	if r.Conflict != nil {
-		f.Rival = r.Conflict.Info
+		f.Competitor = r.Conflict.Info
 	}
 	return f, err
 }

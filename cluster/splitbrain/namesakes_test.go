@@ -74,7 +74,7 @@ func TestNamesakeThatCalls(t *testing.T) {
 
 // The alarm in a peer info keeps a replaced cluster out of quarantine, so a namesake must not put it there. Nor may a
 // namesake make the alarm for a conflicting cluster look harmless.
-func TestNamesakeBesideARival(t *testing.T) {
+func TestNamesakeBesideACompetitor(t *testing.T) {
 	det := &Detector{o: Options{Self: func() *peerInfo { return infoOf(1, "good", "led") }}}
 	for disk, conflict := range map[string]bool{"good": false, "successor": true} {
 		f := factsOf(1, "good", "led", answerOf(2, disk, "led", true), answerWith(clusterAt(9, 3, 4, 5)))

@@ -45,7 +45,7 @@ const (
 )
 
 func main() {
-	job.Guard()
+	job.Supervise()
 	cli.WatchFatal()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	interruptIgnored := signal.Ignored(syscall.SIGINT) // a shell script starts background commands like this

@@ -31,7 +31,7 @@ func TestRepository(t *testing.T) {
 	}
 	usedRule(exportedAnyway)(tree, func(f Finding) { t.Error(f) })
 	modulesRule(embedModules)(tree, func(f Finding) { t.Error(f) })
-	guardRule(unmapped)(tree, func(f Finding) { t.Error(f) })
+	trapRule(unmapped)(tree, func(f Finding) { t.Error(f) })
 	supportedRule(tree, func(f Finding) { t.Error(f) })
 }
 

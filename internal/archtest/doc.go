@@ -21,7 +21,7 @@
 //	shell     only package keytext quotes for shells, and suggested commands use it
 //	examples  examples import no internal package
 //	modules   package embed imports no module that a node does not need
-//	guard     the memory map of the data file is read only under pages.Guard
+//	trap      the memory map of the data file is read only under pages.TrapFaults
 //
 // make check also runs TestNoDeadCode, which compiles the product to find the functions that no program reaches.
 //

@@ -40,7 +40,8 @@ func layerOf(dir string) int {
 	return slices.Index(layers, top)
 }
 
-// isLibrary reports whether programs import a directory of the root module. The others have programs, or tools of tests.
+// isLibrary reports whether programs import a directory of the root module. The others have programs, or tools of
+// tests.
 func isLibrary(dir string) bool {
 	return layerOf(dir) >= 0 && layerOf(dir) < layerOf("cmd") && !within(dir, "embed/coorddtest")
 }

@@ -3,7 +3,7 @@ package archtest
 // rule is a function that reports the violations of a rule.
 type rule func(t *Tree, report func(Finding))
 
-// rules returns all rules except usedRule, supportedRule, guardRule and modulesRule, which need a whole repository.
+// rules returns all rules except usedRule, supportedRule, trapRule and modulesRule, which need a whole repository.
 func rules() []rule {
 	return []rule{
 		layersRule, pureRule, libraryRule, initRule, globalsRule, docsRule,

@@ -251,7 +251,7 @@ func (b *Backend) load() (err error) {
 	b.state.Store(&state{file: file})
 	b.measure(file.tx)
 	b.trims.freed = b.total.Load()
-	err = pages.Guard(func() error {
+	err = pages.TrapFaults(func() error {
 		pos, err := readPosition(file.tx)
 		b.durable.Store(&pos)
 		b.window.load(readWindow(file.tx), pos.Index)
@@ -305,7 +305,7 @@ func (b *Backend) createBuckets() error {
 	})
 }
 
-// readPosition returns the position in tx, which is zero if the file has none. It needs a guard.
+// readPosition returns the position in tx, which is zero if the file has none. It needs a fault trap.
 func readPosition(tx *bbolt.Tx) (Position, error) {
 	if tx.Bucket([]byte(BucketMeta.String())) == nil {
 		return Position{}, nil
@@ -385,7 +385,7 @@ func (b *Backend) Get(bucket Bucket, key []byte) (value []byte, ok bool) {
 	return value, value != nil
 }
 
-// readBucket calls read with a bucket of the file, under a guard. A bucket that an old file lacks is empty.
+// readBucket calls read with a bucket of the file, under a fault trap. A bucket that an old file lacks is empty.
 func (b *Backend) readBucket(bucket Bucket, read func(*pages.Bucket) error) error {
 	v := b.View()
 	defer v.Release()
@@ -395,7 +395,7 @@ func (b *Backend) readBucket(bucket Bucket, read func(*pages.Bucket) error) erro
 	if err := cmp.Or(v.file.err, b.checkBucket(bucket)); err != nil {
 		return err
 	}
-	return b.Damaged(pages.Guard(func() error {
+	return b.Damaged(pages.TrapFaults(func() error {
 		rows, err := v.file.pages.Bucket(bucket.String())
 		if err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/mvcc/pages"
 )
 
-// This file has the calls of bbolt for which a guard alone is not enough, because bbolt keeps locks after a fault.
+// This file has the calls of bbolt for which a fault trap alone is not enough, because bbolt keeps locks after a fault.
 
 // newPageSize is the page size of new files; an existing file keeps its own. bbolt would take that of the system, which
 // may be 64 KiB on arm64. The same data could then count twice as much for the quota as on other members, and a commit
@@ -30,7 +30,7 @@ func initialize(f *os.File, o Options) error {
 // missed damage. After an error, f is unlocked and closed.
 func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 	db := &dataFile{file: f, unused: make(chan struct{})}
-	err := pages.Guard(func() (err error) {
+	err := pages.TrapFaults(func() (err error) {
 		db.DB, err = bbolt.Open(f.Name(), 0o600, &bbolt.Options{
 			Timeout:         o.LockTimeout,
 			FreelistType:    bbolt.FreelistMapType,
@@ -60,7 +60,7 @@ func openBolt(f *os.File, o Options, mapped int) (*dataFile, error) {
 	return nil, err
 }
 
-// beginTx is bbolt's Begin under a guard. boltgate.go explains what happens after a fault.
+// beginTx is bbolt's Begin under a fault trap. boltgate.go explains what happens after a fault.
 func (f *dataFile) beginTx(writable bool) (tx *bbolt.Tx, err error) {
 	if err := f.gate.enter(&f.gate.commits); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (f *dataFile) beginTx(writable bool) (tx *bbolt.Tx, err error) {
 		return nil, err
 	}
 	defer f.gate.rollbacks.Unlock()
-	fault := pages.Guard(func() error {
+	fault := pages.TrapFaults(func() error {
 		tx, err = f.Begin(writable)
 		return nil
 	})
@@ -99,7 +99,7 @@ func (f *dataFile) Close() error {
 	return f.file.Close()
 }
 
-// bucketToAppend returns a bucket whose pages are filled for keys in ascending order. It needs a guard.
+// bucketToAppend returns a bucket whose pages are filled for keys in ascending order. It needs a fault trap.
 func bucketToAppend(tx *bbolt.Tx, name []byte) (*bbolt.Bucket, error) {
 	bucket := tx.Bucket(name)
 	if bucket == nil {
@@ -109,8 +109,9 @@ func bucketToAppend(tx *bbolt.Tx, name []byte) (*bbolt.Bucket, error) {
 	return bucket, nil
 }
 
-// update calls change under a guard in a write transaction, and commits it. After an error, the caller must write
-// nothing more to the file. It replaces bbolt's Update, whose rollback reads all pages on a goroutine without a guard.
+// update calls change under a fault trap in a write transaction, and commits it. After an error, the caller must write
+// nothing more to the file. It replaces bbolt's Update, whose rollback reads all pages on a goroutine without a fault
+// trap.
 func (f *dataFile) update(change func(tx *bbolt.Tx) error) error {
 	tx, err := f.beginTx(true)
 	if err != nil {
@@ -119,10 +120,10 @@ func (f *dataFile) update(change func(tx *bbolt.Tx) error) error {
 	return f.finish(tx, func() error { return change(tx) })
 }
 
-// finish calls change under a guard, and commits the write transaction tx. It ends tx in any case.
+// finish calls change under a fault trap, and commits the write transaction tx. It ends tx in any case.
 func (f *dataFile) finish(tx *bbolt.Tx, change func() error) error {
 	size := tx.Size()
-	err := pages.Guard(func() error {
+	err := pages.TrapFaults(func() error {
 		if err := change(); err != nil {
 			return err
 		}
@@ -131,7 +132,7 @@ func (f *dataFile) finish(tx *bbolt.Tx, change func() error) error {
 	if err == nil {
 		return nil
 	}
-	_ = pages.Guard(func() error { return f.rollback(tx) }) // the first cause is reported
+	_ = pages.TrapFaults(func() error { return f.rollback(tx) }) // the first cause is reported
 	// If the file was cut during the commit, bbolt's error looks like one of the system.
 	if info, failed := f.file.Stat(); failed == nil && info.Size() < size && !isDamage(err) {
 		return errCut
@@ -139,18 +140,18 @@ func (f *dataFile) finish(tx *bbolt.Tx, change func() error) error {
 	return err
 }
 
-// view calls read under a guard in a read transaction.
+// view calls read under a fault trap in a read transaction.
 func (f *dataFile) view(read func(tx *bbolt.Tx) error) error {
 	tx, err := f.begin()
 	if err != nil {
 		return err
 	}
 	defer f.end(tx)
-	return pages.Guard(func() error { return read(tx) })
+	return pages.TrapFaults(func() error { return read(tx) })
 }
 
 // pagesOf returns the pages of a transaction.
 func (f *dataFile) pagesOf(tx *bbolt.Tx) (file pages.File, err error) {
-	err = pages.Guard(func() error { file = pages.OfTx(tx, f.file); return nil })
+	err = pages.TrapFaults(func() error { file = pages.OfTx(tx, f.file); return nil })
 	return file, err
 }

@@ -43,7 +43,7 @@ func TestBugIsNoDamage(t *testing.T) {
 					t.Errorf("the panic is %v, and the damage %v", p, b.Damage())
 				}
 			}()
-			_ = pages.Guard(func() error {
+			_ = pages.TrapFaults(func() error {
 				return b.ForEach(BucketMeta, func(key, _ []byte) error {
 					bug(key)
 					return nil
@@ -55,7 +55,7 @@ func TestBugIsNoDamage(t *testing.T) {
 
 // bbolt returns a nil bucket if its name is damaged. A commit passes bbolt's panics on, as the deferred function does.
 func TestPanicOfBoltIsDamage(t *testing.T) {
-	err := pages.Guard(func() error {
+	err := pages.TrapFaults(func() error {
 		defer func() { panic(recover()) }()
 		var missing *bbolt.Bucket
 		return missing.Put([]byte("key"), nil)

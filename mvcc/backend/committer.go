@@ -96,7 +96,7 @@ func (b *Backend) write(t *batch) error {
 	db.AllocSize = growth(b.total.Load())
 	sums, mark, last := b.sums, cmp.Or(t.mark, b.mark), lastCommit{id: tx.ID()}
 	err = db.finish(tx, func() error {
-		err := twice(func() error { return pages.Guard(func() error { return checkPaths(pages.OfTx(tx, nil), t) }) })
+		err := twice(func() error { return pages.TrapFaults(func() error { return checkPaths(pages.OfTx(tx, nil), t) }) })
 		if err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (b *Backend) write(t *batch) error {
 	return nil
 }
 
-// checkPaths checks the pages that bbolt needs to write t. It needs a guard.
+// checkPaths checks the pages that bbolt needs to write t. It needs a fault trap.
 func checkPaths(file pages.File, t *batch) (err error) {
 	var paths [bucketCount]*pages.Paths
 	check := func(b Bucket, key []byte) {

@@ -103,7 +103,7 @@ func (d *defragmenter) newCopy() (c *fileCopy, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = pages.Guard(func() error {
+	err = pages.TrapFaults(func() error {
 		return pages.OfTx(tx, nil).Root().ForEach(func(name, _ []byte) error {
 			if string(name) != BucketKey.String() {
 				c.buckets = append(c.buckets, bytes.Clone(name))

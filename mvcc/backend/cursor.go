@@ -10,7 +10,7 @@ import (
 const maxKeptCopy = 2 << 20
 
 // fileCursor reads the rows of a fileView. It remembers its revision, so that it can find the next row without a
-// search. Its reads need a guard.
+// search. Its reads need a fault trap.
 type fileCursor struct {
 	pages.Cursor
 	at    Revision

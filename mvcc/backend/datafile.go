@@ -69,7 +69,7 @@ func (f *dataFile) remember(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
-	return pages.Guard(func() error {
+	return pages.TrapFaults(func() error {
 		meta, err := readMeta(tx)
 		f.last.Store(&lastCommit{tx.ID(), meta.sum(), freelist})
 		return err
@@ -96,7 +96,7 @@ func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
 		if tx, err = f.beginTx(writable); err != nil {
 			return err
 		}
-		if err = pages.Guard(func() error { return last.check(tx) }); err != nil {
+		if err = pages.TrapFaults(func() error { return last.check(tx) }); err != nil {
 			_ = f.rollback(tx) // no error leaves anything to do
 		}
 		return err
@@ -104,7 +104,7 @@ func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
 	return tx, err
 }
 
-// check returns damage unless BucketMeta can be read in tx, and is as c has left it. It needs a guard.
+// check returns damage unless BucketMeta can be read in tx, and is as c has left it. It needs a fault trap.
 func (c *lastCommit) check(tx *bbolt.Tx) error {
 	meta, err := readMeta(tx)
 	if newer := !tx.Writable() && tx.ID() > c.id; err == nil && !newer && meta.sum() != c.meta {
@@ -114,7 +114,7 @@ func (c *lastCommit) check(tx *bbolt.Tx) error {
 }
 
 // checkedMeta returns a copy of BucketMeta in the read transaction tx. It checks that copy, because the file may have
-// changed since tx began. It needs a guard.
+// changed since tx began. It needs a fault trap.
 func (f *dataFile) checkedMeta(tx *bbolt.Tx) (metaValues, error) {
 	last := f.last.Load()
 	meta, err := readMeta(tx)

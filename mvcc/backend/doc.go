@@ -146,14 +146,14 @@
 // damage.
 //
 // If the file is cut or the disk cannot read it, each read of the memory map can fault, also within bbolt. So all reads
-// run under pages.Guard, which turns a fault, or a panic of code that follows offsets in the file, into an error. Bytes
-// of the map leave a guard only as copies. Callbacks that receive such bytes run under the guard, and must accept any
-// bytes, because their own panics count as bugs. The rule guard of internal/archtest checks this package for
-// other accesses, and bolt.go has the calls of bbolt that need more than a guard.
+// run under pages.TrapFaults, which turns a fault, or a panic of code that follows offsets in the file, into an error.
+// Bytes of the map leave a fault trap only as copies. Callbacks that receive such bytes run under the fault trap, and
+// must accept any bytes, because their own panics count as bugs. The rule trap of internal/archtest checks this package
+// for other accesses, and bolt.go has the calls of bbolt that need more than a fault trap.
 //
-// One read has no guard. If Open has written no freelist, because the file is small or the disk is nearly full, bbolt
-// searches the free pages on a goroutine of its own, directly after the sweep. A fault in that moment ends the process,
-// and the next Open finds the damage.
+// One read has no fault trap. If Open has written no freelist, because the file is small or the disk is nearly full,
+// bbolt searches the free pages on a goroutine of its own, directly after the sweep. A fault in that moment ends the
+// process, and the next Open finds the damage.
 //
 // Commits go on beside a damaged row, and its removal makes the file sound again. [Backend.Halt] ends them if their
 // own pages are damaged, if a check of all pages fails, or if nothing tells which rows are right.

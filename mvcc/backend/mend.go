@@ -49,7 +49,7 @@ func copyContents(path string, from *dataFile, o Options) error {
 	if err != nil {
 		return err
 	}
-	err = pages.Guard(func() error {
+	err = pages.TrapFaults(func() error {
 		return untilStopped(func() error { return bbolt.Compact(to.DB, from.DB, mendStep) })
 	})
 	return errors.Join(err, to.Close())

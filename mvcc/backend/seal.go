@@ -89,7 +89,7 @@ func (m metaValues) sum() (s contentSum) {
 	return s
 }
 
-// readMeta returns BucketMeta as of the beginning of tx. It needs a guard.
+// readMeta returns BucketMeta as of the beginning of tx. It needs a fault trap.
 func readMeta(tx *bbolt.Tx) (metaValues, error) {
 	bucket, err := pages.OfTx(tx, nil).Bucket(BucketMeta.String())
 	if err != nil {

@@ -58,7 +58,7 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("data file %s: snapshot: %w", b.path, err)
 	}
-	if err := twice(func() error { return pages.Guard(s.describe) }); err != nil {
+	if err := twice(func() error { return pages.TrapFaults(s.describe) }); err != nil {
 		s.db.end(s.tx)
 		return nil, b.Halt(err)
 	}
@@ -68,7 +68,7 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 	return s, nil
 }
 
-// describe sets the fields that follow from BucketMeta, all from one checked copy. It needs a guard.
+// describe sets the fields that follow from BucketMeta, all from one checked copy. It needs a fault trap.
 func (s *Snapshot) describe() error {
 	meta, err := s.db.checkedMeta(s.tx)
 	if err != nil {
@@ -219,7 +219,7 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 		if err != nil {
 			return err
 		}
-		return pages.Guard(func() (err error) { sum, err = hashBuckets(ctx, v.file.tx, rows, without); return err })
+		return pages.TrapFaults(func() (err error) { sum, err = hashBuckets(ctx, v.file.tx, rows, without); return err })
 	})
 	if err != nil && !isDamage(err) {
 		err = fmt.Errorf("data file %s: hash: %w", b.path, err)

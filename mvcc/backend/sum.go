@@ -194,7 +194,7 @@ func (s *Snapshot) sweep(ctx context.Context, hooks Sweep) (found opening, rest 
 	sweep.Values = true
 	sweep.Entry = found.addEntry
 	sweep.Row = func(key, row []byte) error { found.sums.add(BucketKey, key, row); return nil }
-	err = pages.Guard(func() error {
+	err = pages.TrapFaults(func() error {
 		sweep.SetHead(s.metaPages())
 		if err := sweep.ListLeaves(); err != nil {
 			return err

@@ -53,7 +53,7 @@ func (b *Backend) newFileView() (*fileView, error) {
 	f := newEmptyView(db, nil)
 	f.tx = tx
 	f.sum = b.sums.all
-	err = pages.Guard(func() (err error) {
+	err = pages.TrapFaults(func() (err error) {
 		f.pages = pages.OfTx(tx, db.file)
 		f.rows, err = f.pages.Bucket(BucketKey.String())
 		return err
@@ -159,7 +159,7 @@ func (v *View) Row(rev Revision) (row []byte, ok bool) {
 		return findRow(rows, rev)
 	}
 	err := twice(func() error {
-		return pages.Guard(func() (err error) {
+		return pages.TrapFaults(func() (err error) {
 			if ok, err = v.seek(rev); ok {
 				row = bytes.Clone(v.cursor.Value())
 			}
@@ -189,13 +189,13 @@ func (v *View) ReadRow(rev Revision, checksum uint32) (row []byte, err error) {
 		}
 		return nil
 	}
-	if pages.Guard(read) == nil {
+	if pages.TrapFaults(read) == nil {
 		return row, nil
 	}
 	if v.cursor != nil {
 		v.cursor.valid = false
 	}
-	if err = pages.Guard(read); err != nil { // the device may have failed only once
+	if err = pages.TrapFaults(read); err != nil { // the device may have failed only once
 		return nil, fmt.Errorf("row %d.%d: %w", rev.Main, rev.Sub, err)
 	}
 	return row, nil
@@ -212,7 +212,7 @@ func (v *View) tailWith(rev Revision) (rows []tailRow, ok bool) {
 	return v.sealed, v.file == nil || len(v.sealed) > 0 && rev.Compare(v.sealed[0].rev) >= 0
 }
 
-// seek moves v.cursor to the row at rev in the file, and reports whether there is one. It needs a guard.
+// seek moves v.cursor to the row at rev in the file, and reports whether there is one. It needs a fault trap.
 func (v *View) seek(rev Revision) (found bool, err error) {
 	if v.file == nil {
 		return false, errClosed
@@ -314,9 +314,9 @@ func (v *View) scanFile(from, to Revision, visit func(r CheckedRow, row []byte) 
 		r.RowID, err = ParseRowKey(key)
 		return err
 	}
-	err = pages.Guard(next)
+	err = pages.TrapFaults(next)
 	move = c.Next
-	for ; err == nil && found; err = pages.Guard(next) {
+	for ; err == nil && found; err = pages.TrapFaults(next) {
 		if !visit(r, row) {
 			return false, nil
 		}
@@ -329,7 +329,7 @@ func (v *View) Bounds() (first, last Revision, ok bool) {
 	if v.file != nil {
 		c := newFileCursor(v.file)
 		defer c.release()
-		_ = pages.Guard(func() error { // the readers of these rows report damage
+		_ = pages.TrapFaults(func() error { // the readers of these rows report damage
 			err := c.Seek(nil)
 			low, ok1 := DecodeRowKey(c.Key())
 			err = cmp.Or(err, c.Last())

@@ -21,8 +21,8 @@ type Needs struct {
 // their rows since the last write nearby.
 var NoRuns = &Needs{Except: func([]byte) bool { return true }}
 
-// CreatedRange selects the oldest or newest keys among those with create revisions from Min to Max. Of keys with the same
-// create revision, the lowest comes first.
+// CreatedRange selects the oldest or newest keys among those with create revisions from Min to Max. Of keys with the
+// same create revision, the lowest comes first.
 type CreatedRange struct {
 	Count    int64
 	Newest   bool

@@ -12,7 +12,7 @@ type Bucket struct {
 // Root returns the bucket whose keys are the names of all others.
 func (f File) Root() *Bucket { return &Bucket{file: f, root: f.root} }
 
-// Bucket returns the bucket with a name. It is the zero value if the file has none. It needs a guard.
+// Bucket returns the bucket with a name. It is the zero value if the file has none. It needs a fault trap.
 func (f File) Bucket(name string) (Bucket, error) {
 	record, err := f.Root().Get([]byte(name))
 	if record == nil {
@@ -21,7 +21,7 @@ func (f File) Bucket(name string) (Bucket, error) {
 	return Bucket{file: f, root: bucketRecord(record).root(), inline: bucketRecord(record).inline()}, nil
 }
 
-// Get returns the value of a key, or nil if there is none. It needs a guard.
+// Get returns the value of a key, or nil if there is none. It needs a fault trap.
 func (b *Bucket) Get(key []byte) ([]byte, error) {
 	c := Cursor{bucket: b}
 	if err := c.Seek(key); err != nil || c.at == nil || !bytes.Equal(c.Key(), key) {
@@ -30,7 +30,7 @@ func (b *Bucket) Get(key []byte) ([]byte, error) {
 	return c.Value(), nil
 }
 
-// ForEach calls visit for each key in order, up to the first error. It needs a guard.
+// ForEach calls visit for each key in order, up to the first error. It needs a fault trap.
 func (b *Bucket) ForEach(visit func(key, value []byte) error) error {
 	c := Cursor{bucket: b}
 	err := c.Seek(nil)
@@ -45,7 +45,7 @@ func (b *Bucket) ForEach(visit func(key, value []byte) error) error {
 // Tree returns the tree of b.
 func (b *Bucket) Tree() *Tree { return &Tree{file: b.file, root: b.root} }
 
-// Cursor reads the keys of a bucket in order. All its methods need a guard.
+// Cursor reads the keys of a bucket in order. All its methods need a fault trap.
 //
 // It replaces bbolt's cursor for readers, because the pages may have changed since their check. That one follows a
 // circle of pages until the stack overflows, and returns slices beyond the memory map. This one ends on any bytes, and

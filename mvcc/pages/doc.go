@@ -19,7 +19,7 @@
 //	Tree       finds leaves from the branches alone
 //	Walk       checks pages in the order of keys, and records which are in use
 //	Sweep      continues a walk: checks all leaves of the rows, in the order of the file
-//	witness    proves that the copy of a sweep has the tables and branches that were checked
+//	copycheck  proves that the copy of a sweep has the tables and branches that were checked
 //	Survey     continues a walk: checks as few leaves as it needs to find the free pages
 //	Leaves     checks the leaves that a survey has skipped
 //	planner    asks the system for the blocks of many leaves at a time
@@ -42,7 +42,7 @@
 //   - bbolt trusts a freelist in the file, also with NoFreelistSync. Without one, it reads all leaves when it opens the
 //     file and after a failed commit (DB.loadFreelist, Tx.rollback).
 //   - Before it rolls back a failed commit, bbolt logs the messages in rollback.go of package backend (Tx.Commit).
-//   - The methods that the rule guard of internal/archtest lists as safe do not read the memory map.
+//   - The methods that the rule trap of internal/archtest lists as safe do not read the memory map.
 //   - A freelist of any length may have its count in the first entry (Page.FreelistPageCount).
 //   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write
 //     transaction moves it only when it commits.
@@ -62,8 +62,8 @@
 // # Errors and goroutines
 //
 // bbolt checks only the meta pages, and panics on other damage. This package returns [ErrDamaged], also for a fault in
-// the memory map. A function that "needs a guard" leaves that to its caller, which must run it under [Guard]. Reading
-// ahead is advice: it changes no result, and leaves damage to the reader.
+// the memory map. A function that "needs a fault trap" leaves that to its caller, which must run it under [TrapFaults].
+// Reading ahead is advice: it changes no result, and leaves damage to the reader.
 //
 // There are no locks. Any goroutine may use a File, Leaves or a Fetcher. The other types belong to one goroutine. A
 // sweep starts a goroutine that reads ahead, and waits for its end.

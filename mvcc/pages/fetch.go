@@ -10,7 +10,7 @@ import (
 
 // advise calls f, which reads ahead, if t has a branch. It leaves damage to the reader.
 func (t *Tree) advise(f func()) {
-	_ = Guard(func() error {
+	_ = TrapFaults(func() error {
 		if t.measure() == nil && t.height > 0 {
 			f()
 		}

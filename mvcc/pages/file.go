@@ -36,7 +36,7 @@ type File struct {
 // Open returns the last commit of a file of size bytes. data is its memory map, or nil.
 func Open(from io.ReaderAt, size int64, data []byte) (File, error) {
 	f := File{from: from, data: data}
-	err := Guard(func() error { return f.readMeta(uint64(size)) })
+	err := TrapFaults(func() error { return f.readMeta(uint64(size)) })
 	return f, err
 }
 
@@ -54,7 +54,7 @@ func Map(from *os.File, size int64) (f File, unmap func(), err error) {
 }
 
 // OfTx returns the commit with which tx has begun. It is valid until tx ends. from is the file of tx. OfTx needs
-// a guard.
+// a fault trap.
 func OfTx(tx *bbolt.Tx, from io.ReaderAt) File {
 	size, root := uint64(tx.DB().Info().PageSize), uint64(tx.Cursor().Bucket().Root())
 	return File{
@@ -66,7 +66,7 @@ func OfTx(tx *bbolt.Tx, from io.ReaderAt) File {
 	}
 }
 
-// mapOf returns the first bytes of bbolt's memory map. It needs a guard, because Info reads the first byte.
+// mapOf returns the first bytes of bbolt's memory map. It needs a fault trap, because Info reads the first byte.
 func mapOf(db *bbolt.DB, size int64) []byte {
 	address := db.Info().Data
 	return unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size)
@@ -74,7 +74,7 @@ func mapOf(db *bbolt.DB, size int64) []byte {
 
 // EmptyMap takes the first size bytes out of bbolt's memory map, so that closing db does not stall the process.
 func EmptyMap(db *bbolt.DB, size int64) {
-	_ = Guard(func() error { adviseDone(mapOf(db, size)); return nil }) // bbolt has no map after a failure to move it
+	_ = TrapFaults(func() error { adviseDone(mapOf(db, size)); return nil }) // bbolt has no map after a failure to move it
 }
 
 // DeclaredSize returns the size of the pages in use, by the meta page in head that declares more. ok reports whether

@@ -17,7 +17,7 @@ import (
 // the file has the same contents after an error or a crash. sync makes the earlier writes durable.
 func (w *Walk) WriteFreelist(f io.WriterAt, sync func() error) error {
 	var list, meta page
-	if err := Guard(func() error { list, meta = w.freelistCommit(); return nil }); err != nil {
+	if err := TrapFaults(func() error { list, meta = w.freelistCommit(); return nil }); err != nil {
 		return err
 	}
 	for _, p := range []page{list, meta} {
@@ -69,7 +69,7 @@ func (w *Walk) freeRun(n uint64) uint64 {
 }
 
 // Used checks all pages of tx, which must read the last commit of the file from. It returns the pages in use, and the
-// first page after them. It does not use a survey, because a wrong result destroys data. It needs a guard.
+// first page after them. It does not use a survey, because a wrong result destroys data. It needs a fault trap.
 func Used(tx *bbolt.Tx, from io.ReaderAt) (used Set, end uint64, err error) {
 	f, err := Open(from, tx.Size(), mapOf(tx.DB(), tx.Size()))
 	if err != nil {
@@ -80,7 +80,7 @@ func Used(tx *bbolt.Tx, from io.ReaderAt) (used Set, end uint64, err error) {
 	}
 	s := NewSweep(context.Background(), OfTx(tx, from), Hooks{})
 	if err = s.Run(); err == nil && f.HasFreelist() {
-		err = Guard(func() error { _, err := s.reach(f.meta.freelist()); return err })
+		err = TrapFaults(func() error { _, err := s.reach(f.meta.freelist()); return err })
 	}
 	return s.used, s.End, err
 }

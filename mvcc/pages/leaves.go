@@ -94,7 +94,7 @@ func (l *Leaves) measure(indexes []int) error {
 
 // read checks the headers of some leaves, and sets the size of each that passes check.
 func (l *Leaves) read(indexes []int, check func(node) error) error {
-	return Guard(func() (err error) {
+	return TrapFaults(func() (err error) {
 		for _, i := range indexes {
 			n, room := l.node(i), uint64(l.List[i].room)
 			switch n.page, err = l.file.page(n.id, nil); {

@@ -8,7 +8,7 @@ import (
 
 // Paths checks the pages that bbolt reads and frees when it changes some keys of a bucket. They may have changed since
 // the check of the whole file. bbolt would then overflow the stack, drop keys, or free pages that are in use. All
-// methods need a guard.
+// methods need a fault trap.
 type Paths struct {
 	bucket  Bucket
 	checked map[uint64]bool
@@ -17,7 +17,7 @@ type Paths struct {
 	leaf node
 }
 
-// Paths returns the Paths of the bucket with a name. It needs a guard.
+// Paths returns the Paths of the bucket with a name. It needs a fault trap.
 func (f File) Paths(name string) (*Paths, error) {
 	p := &Paths{bucket: *f.Root(), checked: map[uint64]bool{}, changed: map[uint64]bool{}}
 	if err := p.Check([]byte(name)); err != nil {

@@ -26,7 +26,7 @@ func deepRows(t *testing.T) (db *bbolt.DB, keys [][]byte) {
 
 // checkPaths returns the Paths of the rows of an image after the check of keys.
 func checkPaths(data []byte, keys ...[]byte) (p *Paths, err error) {
-	err = Guard(func() error {
+	err = TrapFaults(func() error {
 		p, err = must.Value(fileOf(data)).Paths(RowBucket)
 		for i := 0; err == nil && i < len(keys); i++ {
 			err = p.Check(keys[i])

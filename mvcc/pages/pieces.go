@@ -97,7 +97,7 @@ func (s *Sweep) usePiece(p piece) error {
 	if p.first == 0 {
 		copy(p.data, s.head)
 	}
-	s.witness.copying(p, s.pageSize)
+	s.copyCheck.copying(p, s.pageSize)
 	if p.end == s.End {
 		s.Rest = p.data
 		return nil

@@ -48,7 +48,7 @@ type request struct{ id, blocks uint64 }
 func (p *planner) fetch(leaves []request, limit int) (n int) {
 	p.begin(leaves...)
 	p.submit()
-	_ = Guard(func() error { // the reader of the leaf reports damage
+	_ = TrapFaults(func() error { // the reader of the leaf reports damage
 		for ; n < len(leaves) && len(p.blocks) < limit; n++ {
 			p.complete(&leaves[n])
 		}
@@ -67,7 +67,7 @@ func (p *planner) begin(leaves ...request) {
 	}
 }
 
-// complete is the second stage. It needs a guard. Nothing in the leaf can be trusted yet.
+// complete is the second stage. It needs a fault trap. Nothing in the leaf can be trusted yet.
 func (p *planner) complete(r *request) {
 	if p.file.data == nil || !p.file.contains(r.id) {
 		return

@@ -50,7 +50,7 @@ func (k Keys) order(i int) int {
 // Removals calls yield with an estimate for each leaf with some of the rows, in their order, until yield returns false.
 // It has the system read these leaves ahead.
 func (t *Tree) Removals(rows Keys, yield func(Removal) bool) error {
-	return Guard(func() error {
+	return TrapFaults(func() error {
 		if err := t.measure(); err != nil || t.root == 0 {
 			return err
 		}

@@ -41,7 +41,7 @@ func NewSurvey(f File, isKey func(key []byte) bool, checkRow func(key, row []byt
 // Leaves lists the leaves of the rows, and records that their pages are in use. It calls pace before each batch of
 // leaves that it reads, with their size in bytes if each has one page. The error of pace is the result.
 func (s *Survey) Leaves(pace func(n int) error) (*Leaves, error) {
-	if err := Guard(s.listLeaves); err != nil {
+	if err := TrapFaults(s.listLeaves); err != nil {
 		return nil, err
 	}
 	l := s.leaves

@@ -46,7 +46,7 @@ type Hooks struct {
 //     rows, and may then pass the piece on. If it needs only a small part of the file, it requests just those blocks.
 //
 // A copy for [Hooks].To has the bytes that were checked. A leaf is checked in the buffer that is passed on. Pages that
-// are checked outside these buffers have a [witness].
+// are checked outside these buffers have a [copyCheck].
 //
 // A sweep needs up to three bits for each page, a number for each lowest branch, and three buffers.
 type Sweep struct {
@@ -83,13 +83,13 @@ func NewSweep(ctx context.Context, f File, hooks Hooks) *Sweep {
 	}
 	s.Walk = Walk{File: f, skipRows: true, onPage: s.advance}
 	if hooks.To != nil {
-		s.witness = &witness{pages: newSet(f.End)}
+		s.copyCheck = &copyCheck{pages: newSet(f.End)}
 	}
 	return s
 }
 
 // SetHead gives the sweep of a transaction its two meta pages, which later commits may have replaced in the file. A
-// copy begins with them, and the freelist that they name is checked. It needs a guard.
+// copy begins with them, and the freelist that they name is checked. It needs a fault trap.
 func (s *Sweep) SetHead(head []byte) {
 	s.head = head
 	s.meta = page(head).meta()
@@ -108,7 +108,7 @@ func (s *Sweep) ListLeaves() error {
 	if err := s.Check(); err != nil {
 		return err
 	}
-	return Guard(func() error {
+	return TrapFaults(func() error {
 		return s.rowBranches(func(n node, lowest bool) error {
 			if !lowest {
 				return nil
@@ -136,7 +136,7 @@ func (s *Sweep) ReadLeaves() (err error) {
 	} else {
 		err = s.readPieces()
 	}
-	if err == nil && s.witness != nil {
+	if err == nil && s.copyCheck != nil {
 		err = s.confirmCopy()
 	}
 	if s.Sizes != nil {
@@ -161,7 +161,7 @@ func (s *Sweep) sparse() bool {
 		}
 	}
 	var blocks uint64
-	_ = Guard(func() error { // the check of the leaf reports damage
+	_ = TrapFaults(func() error { // the check of the leaf reports damage
 		s.fetchHeaders(len(sample), func(i int) uint64 { return sample[i] })
 		for _, id := range sample {
 			n := s.blocks(id)
@@ -200,7 +200,7 @@ func (s *Sweep) readSparse() error {
 // checkLeaf checks and visits the leaf at page id. data begins with that page, or is nil.
 func (s *Sweep) checkLeaf(id uint64, data page) error {
 	size := 0
-	err := Guard(func() (err error) {
+	err := TrapFaults(func() (err error) {
 		n := node{id: id}
 		if n.page, err = s.page(id, data); err != nil {
 			return err
@@ -213,7 +213,7 @@ func (s *Sweep) checkLeaf(id uint64, data page) error {
 			Prefetch(n.page)
 		}
 		if len(n.page) > len(data) { // the piece had only its beginning
-			if err := s.witness.note(&s.File, id, uint64(size)/s.pageSize); err != nil {
+			if err := s.copyCheck.note(&s.File, id, uint64(size)/s.pageSize); err != nil {
 				return err
 			}
 		}

@@ -21,9 +21,11 @@ import (
 
 // sweepWays are the ways in which a sweep reads a file.
 var sweepWays = map[string]func(s *Sweep){
-	"blocks":     func(s *Sweep) { s.piece = s.End * s.pageSize },
-	"pieces":     func(s *Sweep) { s.piece = 20 << 10 },
-	"copy":       func(s *Sweep) { s.piece, s.hooks.To, s.witness = 12<<10, io.Discard, &witness{pages: newSet(s.End)} },
+	"blocks": func(s *Sweep) { s.piece = s.End * s.pageSize },
+	"pieces": func(s *Sweep) { s.piece = 20 << 10 },
+	"copy": func(s *Sweep) {
+		s.piece, s.hooks.To, s.copyCheck = 12<<10, io.Discard, &copyCheck{pages: newSet(s.End)}
+	},
 	"not mapped": func(s *Sweep) { s.piece, s.data = 20<<10, nil },
 }
 

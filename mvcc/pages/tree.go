@@ -14,10 +14,10 @@ type Tree struct {
 	near   node   // the lowest branch of the last search
 }
 
-// RowTree returns the tree of the rows, without the changes of tx. It is valid until tx ends. It needs a guard.
+// RowTree returns the tree of the rows, without the changes of tx. It is valid until tx ends. It needs a fault trap.
 func RowTree(tx *bbolt.Tx) *Tree { return &Tree{file: OfTx(tx, nil), rows: true} }
 
-// measure sets t.height. It needs a guard.
+// measure sets t.height. It needs a fault trap.
 func (t *Tree) measure() error {
 	if t.rows {
 		rows, err := t.file.Bucket(RowBucket)
@@ -40,7 +40,7 @@ func (t *Tree) measure() error {
 }
 
 // find returns the lowest branch in which key belongs, and the index of its child for key. The height must be at least
-// 1. It panics if a branch has been damaged since its check, so it needs a guard.
+// 1. It panics if a branch has been damaged since its check, so it needs a fault trap.
 func (t *Tree) find(key []byte) (n node, i int) {
 	if n = t.near; n.page != nil && n.spans(key) {
 		return n, n.search(key)

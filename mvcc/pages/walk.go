@@ -12,10 +12,10 @@ type Walk struct {
 	// and the walk goes on. Such a file can be read, but must not be changed.
 	OnWrongStart func(damage error)
 
-	skipRows bool                 // set rows instead of checking their pages; rows that are inline are visited
-	skipFree bool                 // the pages on the freelist do not count as used
-	onPage   func(size int) error // called for each page that is read; may be nil
-	witness  *witness             // nil unless the file is being copied
+	skipRows  bool                 // set rows instead of checking their pages; rows that are inline are visited
+	skipFree  bool                 // the pages on the freelist do not count as used
+	onPage    func(size int) error // called for each page that is read; may be nil
+	copyCheck *copyCheck           // nil unless the file is being copied
 
 	used Set
 	rows Tree
@@ -32,7 +32,7 @@ func (p place) isRows() bool { return p.depth == 1 && string(p.name) == RowBucke
 // Check checks the freelist and the buckets. The walk of a sweep or a survey leaves out the pages of the rows.
 func (w *Walk) Check() error {
 	w.used = newSet(w.End)
-	return Guard(func() error {
+	return TrapFaults(func() error {
 		if w.HasFreelist() {
 			if err := w.freelist(w.meta.freelist()); err != nil {
 				return err
@@ -44,7 +44,7 @@ func (w *Walk) Check() error {
 
 // reach returns page id, and records that it is in use.
 func (w *Walk) reach(id uint64) (page, error) {
-	p, err := w.witnessed(id)
+	p, err := w.noted(id)
 	if err == nil && w.onPage != nil {
 		err = w.onPage(len(p))
 	}

@@ -16,8 +16,8 @@ func Wake(c chan<- struct{}) {
 	}
 }
 
-// SleepOrWake waits until d has passed, wake delivers a value or is closed, or ctx ends. It reports whether ctx is still
-// active. If wake is nil, only d and ctx end the wait.
+// SleepOrWake waits until d has passed, wake delivers a value or is closed, or ctx ends. It reports whether ctx is
+// still active. If wake is nil, only d and ctx end the wait.
 func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

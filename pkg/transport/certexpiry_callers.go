@@ -20,8 +20,8 @@ const (
 )
 
 // CallerCerts keeps the chains that expire soon, among those with which clients have recently connected. A client is a
-// subject. If its instances have different chains, CallerCerts keeps the one that expires first. The zero value is ready,
-// and any goroutine may call its methods.
+// subject. If its instances have different chains, CallerCerts keeps the one that expires first. The zero value is
+// ready, and any goroutine may call its methods.
 type CallerCerts struct {
 	mu   sync.Mutex
 	used map[string]*use // by the raw subject of the client

@@ -10,8 +10,8 @@ import (
 // maxSignatures limits the signatures that one search checks. CAs that have signed each other form many chains.
 const maxSignatures = 100
 
-// VerifiedCerts returns the CAs that a Go program needs to accept leaf, if it receives the certificates in sent and trusts
-// those in trusted. If no chain reaches a trusted CA, VerifiedCerts returns the part that it can see.
+// VerifiedCerts returns the CAs that a Go program needs to accept leaf, if it receives the certificates in sent and
+// trusts those in trusted. If no chain reaches a trusted CA, VerifiedCerts returns the part that it can see.
 func VerifiedCerts(leaf *x509.Certificate, sent, trusted []*x509.Certificate) []*x509.Certificate {
 	s := search{
 		candidates: slices.Concat(trusted, sent),
@@ -21,8 +21,8 @@ func VerifiedCerts(leaf *x509.Certificate, sent, trusted []*x509.Certificate) []
 	return s.best[1:]
 }
 
-// ServedCerts is like [VerifiedCerts], for clients whose CA files are unknown. It assumes that they trust the roots in known,
-// and that they have the other CAs in known unless the server sends its own version.
+// ServedCerts is like [VerifiedCerts], for clients whose CA files are unknown. It assumes that they trust the roots in
+// known, and that they have the other CAs in known unless the server sends its own version.
 func ServedCerts(leaf *x509.Certificate, sent, known []*x509.Certificate) []*x509.Certificate {
 	var roots, others []*x509.Certificate
 	for _, c := range known {

@@ -1,6 +1,7 @@
 package transport
 
-// This part, the files certexpiry*.go, finds the certificates on which connections depend, so that their expiry can be announced.
+// This part, the files certexpiry*.go, finds the certificates on which connections depend, so that their expiry can be
+// announced.
 //
 // A CA file may hold many certificates that nobody uses, and a certificate may have several chains. A connection
 // depends only on the chain that lasts longest. There are three sources:

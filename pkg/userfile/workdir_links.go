@@ -25,8 +25,8 @@ func RealPath(path string) string {
 	return filepath.Join(RealPath(parent), filepath.Base(path))
 }
 
-// FollowLinks returns a path of the same file, in which symbolic links are replaced by their targets. [Opaque] links stay.
-// If path leads to no file, it is returned unchanged.
+// FollowLinks returns a path of the same file, in which symbolic links are replaced by their targets. [Opaque] links
+// stay. If path leads to no file, it is returned unchanged.
 func FollowLinks(path string) string { return follow(path, maxLinks) }
 
 // follow is like Follow, but replaces a limited number of links. Texts can form a circle that the kernel does not take.

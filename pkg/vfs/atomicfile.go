@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 )
 
-// WriteAtomically calls fill, which writes to the new file temp. Then it syncs and closes temp, calls check unless that is nil,
-// renames temp to path, and syncs the directory of path. If a step up to the rename fails, WriteAtomically closes and deletes
-// temp, and the file at path is unchanged.
+// WriteAtomically calls fill, which writes to the new file temp. Then it syncs and closes temp, calls check unless that
+// is nil, renames temp to path, and syncs the directory of path. If a step up to the rename fails, WriteAtomically
+// closes and deletes temp, and the file at path is unchanged.
 func WriteAtomically(path string, temp *os.File, fill func() error, check func(temp string) error) error {
 	defer TrackScratch(temp.Name())()
 	err := fill()

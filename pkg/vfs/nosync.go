@@ -10,8 +10,8 @@ func NoSyncIf(omit bool, fs FS) FS {
 	return fs
 }
 
-// NoSync returns the operating system's file system, without flushes if [NoSyncIf] has removed those of like. It is for the data
-// file and its directories, which bbolt needs there whichever file system has the member's other files.
+// NoSync returns the operating system's file system, without flushes if [NoSyncIf] has removed those of like. It is for
+// the data file and its directories, which bbolt needs there whichever file system has the member's other files.
 func NoSync(like FS) FS {
 	_, omit := like.(unsyncedFS)
 	return NoSyncIf(omit, OS())

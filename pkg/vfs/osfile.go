@@ -1,6 +1,7 @@
 package vfs
 
-// This part, the files osfile*.go, opens, renames and replaces files that are in use, with the same results on Unix and on Windows.
+// This part, the files osfile*.go, opens, renames and replaces files that are in use, with the same results on Unix and
+// on Windows.
 //
 // On Unix, each of these operations is one call of package os. Windows renames or deletes an open file only if all who
 // have opened it allow that, which [OpenFile] does. Even then, it does not rename another file over it.
@@ -14,9 +15,9 @@ package vfs
 //  3. It renames the old file to NAME.discarded-RANDOM, because its readers may outlast the next replacement.
 //  4. It deletes that file. Windows may refuse while the file is mapped, so its last user calls [DeleteDiscarded].
 //
-// [RecoverReplace] undoes a replacement that was interrupted before step 2, and finishes any other. So the caller finds one of
-// the two states that an atomic rename can leave. Replace succeeds only after step 3, and a discarded file never returns.
-// Therefore outdated contents cannot take the place of a file that is lost later.
+// [RecoverReplace] undoes a replacement that was interrupted before step 2, and finishes any other. So the caller finds
+// one of the two states that an atomic rename can leave. Replace succeeds only after step 3, and a discarded file never
+// returns. Therefore outdated contents cannot take the place of a file that is lost later.
 //
 // This protects against the end of a process. Whether the steps keep their order after a power cut is not tested.
 //

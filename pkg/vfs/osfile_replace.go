@@ -16,12 +16,12 @@ const (
 	discardedSuffix = ".discarded-"
 )
 
-// ErrIncompleteReplace is wrapped by the error of a replacement that has stopped halfway. The caller must write to neither
-// file, because only [RecoverReplace] decides which of them has the name.
+// ErrIncompleteReplace is wrapped by the error of a replacement that has stopped halfway. The caller must write to
+// neither file, because only [RecoverReplace] decides which of them has the name.
 var ErrIncompleteReplace = errors.New("the replacement of the file is incomplete")
 
-// ReplaceOpenFile renames the file from to the name to, which may belong to another file. Both may be open through [OpenFile],
-// and their handles keep working. After an error other than [ErrIncompleteReplace], nothing has changed.
+// ReplaceOpenFile renames the file from to the name to, which may belong to another file. Both may be open through
+// [OpenFile], and their handles keep working. After an error other than [ErrIncompleteReplace], nothing has changed.
 func ReplaceOpenFile(from, to string) error {
 	if renamesOverOpenFiles {
 		return Rename(from, to)
@@ -58,8 +58,8 @@ func ReplaceInterrupted(name string) bool {
 	return errors.Is(err, fs.ErrNotExist) && exists(name+replacedSuffix)
 }
 
-// RecoverReplace finishes or undoes an interrupted replacement of a file, if there is one. It does so on every system, because
-// the directory may have been copied from Windows.
+// RecoverReplace finishes or undoes an interrupted replacement of a file, if there is one. It does so on every system,
+// because the directory may have been copied from Windows.
 func RecoverReplace(name string) (err error) {
 	switch old := name + replacedSuffix; {
 	case ReplaceInterrupted(name):

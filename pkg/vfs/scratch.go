@@ -3,9 +3,9 @@ package vfs
 // This file knows the temporary copies of data that a process has on disk, so that a program can remove them when
 // it must end without running its deferred calls.
 //
-// Code that makes a copy calls [ScratchDir] or [TrackScratch] before it writes any data, and still removes or renames the copy
-// itself. A program calls [AbandonScratch] before it ends. The package catches no signals, so it has no effect in a program
-// that only imports it.
+// Code that makes a copy calls [ScratchDir] or [TrackScratch] before it writes any data, and still removes or renames
+// the copy itself. A program calls [AbandonScratch] before it ends. The package catches no signals, so it has no effect
+// in a program that only imports it.
 //
 // # Invariant
 //
@@ -55,7 +55,8 @@ func ScratchDir(parent, pattern string) (dir string, remove func(), err error) {
 	}, nil
 }
 
-// TrackScratch makes [AbandonScratch] remove a file or a directory, until forget is called. forget may be called more than once.
+// TrackScratch makes [AbandonScratch] remove a file or a directory, until forget is called. forget may be called more
+// than once.
 func TrackScratch(path string) (forget func()) {
 	return TrackScratchFunc(func() error { return os.RemoveAll(path) })
 }
@@ -89,8 +90,8 @@ func forgetLocked(c *tracked) {
 	delete(copies, c)
 }
 
-// ObserveScratch makes the package call f with true before the first copy is tracked, and with false after the last one is
-// forgotten. A program calls it at its start. f must not call this package.
+// ObserveScratch makes the package call f with true before the first copy is tracked, and with false after the last one
+// is forgotten. A program calls it at its start. f must not call this package.
 func ObserveScratch(f func(exist bool)) {
 	mu.Lock()
 	defer mu.Unlock()

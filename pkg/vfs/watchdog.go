@@ -20,8 +20,8 @@ type Watchdog struct {
 	quiet  atomic.Int64 // nanoseconds since the last progress
 }
 
-// StartWatchdog returns a running watchdog. Each second, it calls expired with the time since the last progress. If the result
-// is true, it cancels its context with cause. The caller must call [Watchdog.End].
+// StartWatchdog returns a running watchdog. Each second, it calls expired with the time since the last progress. If the
+// result is true, it cancels its context with cause. The caller must call [Watchdog.End].
 func StartWatchdog(ctx context.Context, cause error, expired func(quiet time.Duration) bool) *Watchdog {
 	w := &Watchdog{cause: cause}
 	ctx, w.cancel = context.WithCancelCause(ctx)
@@ -59,9 +59,9 @@ func (w *Watchdog) End(err error) error {
 	return err
 }
 
-// RunWatched calls f in a goroutine, and returns its result. If ctx ends first, RunWatched returns the cause and leaves f running,
-// because a system call that waits for a disk cannot be interrupted. The goroutine occupies one of the slots until f
-// returns, so their capacity limits the goroutines that can hang.
+// RunWatched calls f in a goroutine, and returns its result. If ctx ends first, RunWatched returns the cause and leaves
+// f running, because a system call that waits for a disk cannot be interrupted. The goroutine occupies one of the slots
+// until f returns, so their capacity limits the goroutines that can hang.
 func RunWatched[T any](ctx context.Context, slots chan struct{}, f func() (T, error)) (none T, _ error) {
 	select {
 	case slots <- struct{}{}:

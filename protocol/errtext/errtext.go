@@ -14,7 +14,7 @@ package errtext
 import "strings"
 
 // RestoredWaits begins the reason of a member that waits with restored data. The reason reaches doctor as a string,
-// through server.Config.OnWait and peer.Lobby.Reason.
+// through server.Config.OnWait and peer.StartupServer.Reason.
 const RestoredWaits = "it has restored data, and waits for the other founders"
 
 // WaitsForFounders reports whether a member is not ready because its restored data have no cluster yet.

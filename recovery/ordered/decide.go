@@ -92,10 +92,10 @@ func (f *facts) decide() step {
 		return wait("no later cluster serves, and the order lets no member rebuild. Start that cluster, " +
 			"or run `coordd rebuild` or `coordd rejoin` beside this member, or remove the order")
 	}
-	if witness := f.spentBy(); witness != "" {
+	if proof := f.spentBy(); proof != "" {
 		return wait("this order is spent, because %s shows a later cluster. Start the members of that cluster. "+
 			"Only if they are lost, replace the order by the one that `coordd rebuild --dry-run` prints "+
-			"on the machine that shows that cluster", witness)
+			"on the machine that shows that cluster", proof)
 	}
 	for _, a := range f.answers {
 		if theirs := a.Info.GetOrder(); theirs != "" && theirs != f.order.String() {
@@ -110,7 +110,7 @@ func (f *facts) decide() step {
 }
 
 // isPreparedForResult reports whether a rejoin has prepared this member for a cluster that is not named. Until the
-// member has joined, it may be the only witness of that cluster.
+// member has joined, it may be the only proof of that cluster.
 func (f *facts) isPreparedForResult() bool { return f.own.Prepared && !f.order.Names(f.own.Origin) }
 
 // isStranger reports whether a member has nothing to do with the order: it belongs to a copy for tests, or has got the
@@ -248,8 +248,8 @@ func (f *facts) namedSnapshots() (all []*coorddpb.EarlierSnapshot) {
 	return all
 }
 
-// ownWitness names what this member has that shows a later cluster, or returns "".
-func (f *facts) ownWitness() string {
+// ownProof names what this member has that shows a later cluster, or returns "".
+func (f *facts) ownProof() string {
 	if f.isPreparedForResult() {
 		return "the data directory"
 	}
@@ -259,9 +259,9 @@ func (f *facts) ownWitness() string {
 	return ""
 }
 
-// spentBy names a witness of a later cluster, or returns "".
+// spentBy names a proof of a later cluster, or returns "".
 func (f *facts) spentBy() string {
-	if own := f.ownWitness(); own != "" {
+	if own := f.ownProof(); own != "" {
 		return own
 	}
 	for _, a := range f.answers {

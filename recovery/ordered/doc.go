@@ -22,7 +22,7 @@
 //
 //   - A member with data of a cluster that is not named starts as without the order. So the files of the new cluster
 //     are the record that the order was carried out, and there is no other record that could be lost or outdated.
-//     A member that a rejoin has prepared starts when its cluster answers, and is a witness of that cluster until then.
+//     A member that a rejoin has prepared starts when its cluster answers, and is a proof of that cluster until then.
 //   - A member never starts on data of a named cluster.
 //   - Nobody rebuilds under a spent order.
 //   - A vacant directory cannot show that its order is spent. So a vacant rebuilder needs an answer from each address

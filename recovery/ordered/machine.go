@@ -89,8 +89,8 @@ func MachineOf(ctx context.Context, s Settings) rebuild.Machine {
 	return m
 }
 
-// RebuildMachine calls [rebuild.Rebuild]. A dry run offers no order for the files of etcd, which a start takes over despite
-// any order.
+// RebuildMachine calls [rebuild.Rebuild]. A dry run offers no order for the files of etcd, which a start takes over
+// despite any order.
 func RebuildMachine(ctx context.Context, m rebuild.Machine, o rebuild.Options) (*rebuild.Plan, error) {
 	plan, err := rebuild.Rebuild(ctx, m, o)
 	// The rebuild has reported a directory that cannot be listed.

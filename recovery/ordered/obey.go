@@ -276,7 +276,7 @@ func (w *waiter) describe() {
 		PeerUrls:     w.own.PeerURLs,
 		Blank:        true,
 		Order:        w.Order.String(),
-		OrderSpentBy: strings.ToValidUTF8(w.ownWitness(), "?"),
+		OrderSpentBy: strings.ToValidUTF8(w.ownProof(), "?"),
 	}
 	if w.unreadable != nil {
 		// A refusal travels in a header.

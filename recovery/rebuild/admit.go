@@ -72,7 +72,7 @@ func judge(own *Source, cluster peer) (loss string, objections []objection) {
 	loss, objections = compare(own, cluster)
 	if len(objections) > 0 && lowersRevision(own, cluster) {
 		objections = append(objections, objection{
-			guard: guardUnrelated,
+			rule: ruleUnrelated,
 			reason: fmt.Sprintf("these files were rebuilt or restored from that cluster, "+
 				"so revisions and fencing tokens would FALL from %d to %d", own.Revision, cluster.peerInfo.Revision),
 			advice: "raise them first: stop that cluster, run `coordd rebuild` on one of its machines, and start that member",
@@ -81,7 +81,7 @@ func judge(own *Source, cluster peer) (loss string, objections []objection) {
 	}
 	if own.noWAL {
 		objections = slices.Insert(objections, 0, objection{
-			guard:  guardUnusable,
+			rule:   ruleUnusable,
 			reason: own.Path + " has a data file, but no WAL of coordd",
 			advice: "add the member's --wal-dir, or mount its volume",
 			unless: "the WAL is lost",
@@ -108,7 +108,7 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 	}
 	for _, p := range serving {
 		if first := serving[0]; !p.sameCluster(first) {
-			return peer{}, refuse(guardSeveral, "two clusters serve, that of %v and that of %v: "+
+			return peer{}, refuse(ruleSeveral, "two clusters serve, that of %v and that of %v: "+
 				"stop all members of the one that you give up, and run `coordd rejoin` on their machines", first, p)
 		}
 	}
@@ -122,7 +122,7 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 	answers := ""
 	for _, p := range peers {
 		if p.peerInfo.GetAside() && p.replaces(own) {
-			return peer{}, refuse(guardNoCluster, "%v has the rebuilt cluster, but stands aside, because it has met the old one.\n"+
+			return peer{}, refuse(ruleNoCluster, "%v has the rebuilt cluster, but stands aside, because it has met the old one.\n"+
 				"Stop all members of the old cluster, run `coordd overrule` on the machine of that member, and repeat this command", p)
 		}
 		if p.peerInfo == nil {
@@ -132,11 +132,11 @@ func findCluster(own *Source, peers []peer) (peer, error) {
 		}
 	}
 	if slices.ContainsFunc(peers, func(p peer) bool { return p.peerInfo == nil }) {
-		return peer{}, refuse(guardNoCluster, "cannot tell whether a cluster serves%s.\n"+
+		return peer{}, refuse(ruleNoCluster, "cannot tell whether a cluster serves%s.\n"+
 			"Check that this member has the secret or the peer certificates of that cluster, and that the other member "+
 			"has finished its start. Then repeat the command", answers)
 	}
-	return peer{}, refuse(guardNoCluster, "no cluster serves at the addresses in this member's settings and data%s.\n"+
+	return peer{}, refuse(ruleNoCluster, "no cluster serves at the addresses in this member's settings and data%s.\n"+
 		"First run `coordd rebuild` on one machine, unless that is done, and start that member. "+
 		"If it runs at another address, name its client address with --endpoints", answers)
 }

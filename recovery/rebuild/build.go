@@ -113,7 +113,7 @@ func (r *rebuilding) reconsider(ctx context.Context, chosen, state *Source) (err
 	r.describe(chosen, state)
 	if state.keyless && r.explicit == nil {
 		// --force alone is not enough, because a script may have it for another reason.
-		return refuse(guardNoData, "%v has no keys: check --backup-url, or run the command on another machine.\n"+
+		return refuse(ruleNoData, "%v has no keys: check --backup-url, or run the command on another machine.\n"+
 			"Only if you want a cluster without keys, begin by adding %s", chosen, chosen.option())
 	}
 	unconfirmed := func(reason string) bool { return !slices.Contains(confirmed, reason) }

@@ -22,7 +22,7 @@ func choose(all []*Source) (*Source, error) { return chooseAmong(all, all) }
 func chooseAmong(some, all []*Source) (*Source, error) {
 	sources := slices.DeleteFunc(slices.Clone(some), func(s *Source) bool { return s.Empty || inherited(s, all) })
 	if len(sources) == 0 {
-		return nil, refuse(guardNoData, "this machine has no data to rebuild from: run the command on a machine that has "+
+		return nil, refuse(ruleNoData, "this machine has no data to rebuild from: run the command on a machine that has "+
 			"data, or name a directory or a snapshot with --from, or an archive with --backup-url")
 	}
 	usable := slices.DeleteFunc(slices.Clone(sources), func(s *Source) bool { return s.Problem != "" })
@@ -35,16 +35,16 @@ func chooseAmong(some, all []*Source) (*Source, error) {
 			}
 			text := keytext.Sprintf("%v may have the newest writes, but %s: %s.\n%s",
 				s, obstacle, s.Problem, waysAround(s, newest, all))
-			return nil, &Refusal{Guard: guardUnusable, Text: text, Source: s, choices: true}
+			return nil, &Refusal{Rule: ruleUnusable, Text: text, Source: s, choices: true}
 		}
 	}
 	if i := slices.IndexFunc(sources, (*Source).corrupt); i >= 0 {
 		right := slices.DeleteFunc(slices.Clone(usable), sources[i].accuses)
 		if len(right) == 0 {
-			return nil, refuse(guardCorrupt, "the alarm CORRUPT says that %v differs from the data of the other members: "+
+			return nil, refuse(ruleCorrupt, "the alarm CORRUPT says that %v differs from the data of the other members: "+
 				"run the command on another machine. The last resort is:%s", usable[0], listChoices(usable, all))
 		}
-		return nil, refuse(guardCorrupt, "%v has the alarm CORRUPT, so the newest data may be wrong.\n"+
+		return nil, refuse(ruleCorrupt, "%v has the alarm CORRUPT, so the newest data may be wrong.\n"+
 			"Look at each source with `coordd backup open`, and choose the right one:%s.\n"+
 			"With an archive, --at chooses a time before the alarm", sources[i], listChoices(right, all))
 	}
@@ -56,7 +56,7 @@ func chooseAmong(some, all []*Source) (*Source, error) {
 		text := keytext.Sprintf("cannot tell whether %v or %v is right, because %s.\n"+
 			"`coordd backup open PATH` shows the keys of each. Choose one, and give up the writes that only the others have:%s",
 			newest[0], newest[1], why, listChoices(newest, all))
-		return nil, &Refusal{Guard: guardUndecided, Text: text, choices: true}
+		return nil, &Refusal{Rule: ruleUndecided, Text: text, choices: true}
 	}
 	return newest[0], nil
 }

@@ -28,7 +28,7 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 		return loss, objectToUnrelated(own, cluster)
 	case rebuilt == nil || cluster.belongsTo(own):
 		reason := fmt.Sprintf("%s may have writes that the cluster of %v lacks", own.Path, cluster)
-		return loss, objectToLoss(guardLostWrites, reason, adviseComparing)
+		return loss, objectToLoss(ruleLostWrites, reason, adviseComparing)
 	}
 	contained := own.within(rebuilt.Index, rebuilt.Term)
 	switch {
@@ -42,7 +42,7 @@ func compare(own *Source, cluster peer) (loss string, _ []objection) {
 	reason := fmt.Sprintf("%s has writes that the cluster of %v lacks (it ends at entry %d of term %d, "+
 		"and that cluster was rebuilt from entry %d of term %d)",
 		own.Path, cluster, own.Index, own.Term, rebuilt.Index, rebuilt.Term)
-	return loss, objectToLoss(guardLostWrites, reason, adviseKeeping(own))
+	return loss, objectToLoss(ruleLostWrites, reason, adviseKeeping(own))
 }
 
 // givenUp returns the loss that an operator has chosen. Nobody has chosen to lose writes that were made afterwards.
@@ -57,7 +57,7 @@ func givenUp(own *Source, cluster peer, loss string) (string, []objection) {
 		own.Path, cluster, timeText(written))
 	advice := "their cluster has served again, and no plan has shown them, unless one of the clocks was wrong. " +
 		"To look at them, run `" + own.openCommand() + "`"
-	return loss + ", and writes from AFTER the rebuild", objectToLoss(guardLostWrites, reason, advice)
+	return loss + ", and writes from AFTER the rebuild", objectToLoss(ruleLostWrites, reason, advice)
 }
 
 // laterSibling reports whether own and the cluster were both rebuilt from one cluster, and own from no later state.
@@ -97,7 +97,7 @@ func objectToUnrelated(own *Source, cluster peer) []objection {
 			"the same or newer data, so it lacks only the writes since the rebuild here", cluster, own.Path)
 		advice = "to keep the writes of both, add --force, and then run the `coordd revert` that this command prints"
 	}
-	return objectToLoss(guardUnrelated, reason, advice)
+	return objectToLoss(ruleUnrelated, reason, advice)
 }
 
 // adviseKeeping returns the way to a cluster with the writes of own.
@@ -117,9 +117,9 @@ func adviseKeeping(own *Source) string {
 	return advice
 }
 
-func objectToLoss(g Guard, reason, advice string) []objection {
+func objectToLoss(g Rule, reason, advice string) []objection {
 	return []objection{{
-		guard:  g,
+		rule:   g,
 		reason: reason,
 		advice: advice,
 		unless: "you keep that cluster (the old files stay, and `coordd revert` can copy keys back from intact ones)",

@@ -2,7 +2,7 @@ package rebuild
 
 // This file has what differs for a copy, see Options.AsCopy.
 //
-// A copy replaces nothing of its source, so it asks none of the source's members, and no guard protects their writes.
+// A copy replaces nothing of its source, so it asks none of the source's members, and no rule protects their writes.
 // But it does replace the cluster that has run on this machine, such as the earlier copy, unless that is the source.
 
 import (
@@ -36,14 +36,14 @@ func (f *facts) chooseOriginal() (*Source, error) {
 	}
 	// A refresh with a wrong URL must not pass for done.
 	if i := slices.IndexFunc(f.sources, func(s *Source) bool { return s.Kind == Archive && s.Empty }); i >= 0 {
-		return nil, refuse(guardNoData, "%v has no backups to copy: correct --backup-url, or choose a source with --use",
+		return nil, refuse(ruleNoData, "%v has no backups to copy: correct --backup-url, or choose a source with --use",
 			f.sources[i])
 	}
 	return choose(f.sources)
 }
 
 // settleCopy sets f.copies if the rebuild makes a new copy. One from the data of this machine's copy continues that, so
-// it is an ordinary rebuild with all its guards.
+// it is an ordinary rebuild with all its rules.
 func (r *rebuilding) settleCopy() {
 	if r.AsCopy {
 		chosen, _ := r.chooseOriginal() // decide returns the refusal
@@ -262,7 +262,7 @@ func (r *rejoining) withoutBystanders(peers []peer) ([]peer, error) {
 	case r.Force:
 		return peers, nil
 	}
-	return nil, refuse(guardNoCluster, "only the cluster of %v serves, which is a copy for tests of the cluster "+
+	return nil, refuse(ruleNoCluster, "only the cluster of %v serves, which is a copy for tests of the cluster "+
 		"in this member's settings or data: start the real cluster, and repeat the command.\n"+
 		"Only if this machine is to join the copy, add --force", peers[i])
 }

@@ -79,9 +79,9 @@ func successor(of uint64, r *coorddpb.Rebuild) peer {
 	}}
 }
 
-func guardOf(err error) Guard {
+func ruleOf(err error) Rule {
 	if r, ok := errors.AsType[*Refusal](err); ok {
-		return r.Guard
+		return r.Rule
 	}
 	return ""
 }
@@ -92,34 +92,34 @@ func TestChoose(t *testing.T) {
 	for name, c := range map[string]struct {
 		sources all
 		want    string
-		guard   Guard
+		rule    Rule
 	}{
-		"nothing":                   {all{dir(1, "")}, "", guardNoData},
+		"nothing":                   {all{dir(1, "")}, "", ruleNoData},
 		"longer log":                {all{dir(1, "1"), dir(2, "11")}, "m2", ""},
 		"later term":                {all{dir(1, "111", uncommitted), dir(2, "12")}, "m2", ""},
 		"revisions order nothing":   {all{dir(1, "1", func(s *Source) { s.Revision = 99 }), dir(2, "11")}, "m2", ""},
-		"diverged":                  {all{dir(1, "11"), dir(2, "122")}, "", guardUndecided},
-		"two leaders of a term":     {all{dir(1, "11", func(s *Source) { s.log[1].Data = nil }), dir(2, "111")}, "", guardUndecided},
-		"another cluster":           {all{dir(1, "1"), dir(2, "11", foreign)}, "", guardUndecided},
+		"diverged":                  {all{dir(1, "11"), dir(2, "122")}, "", ruleUndecided},
+		"two leaders of a term":     {all{dir(1, "11", func(s *Source) { s.log[1].Data = nil }), dir(2, "111")}, "", ruleUndecided},
+		"another cluster":           {all{dir(1, "1"), dir(2, "11", foreign)}, "", ruleUndecided},
 		"empty other cluster":       {all{dir(1, "", foreign), backup(Archive, "1")}, "archive", ""},
 		"newer archive":             {all{dir(1, "1"), backup(Archive, "11")}, "archive", ""},
 		"older archive":             {all{dir(1, "11"), backup(Archive, "1")}, "m1", ""},
-		"archive has another end":   {all{dir(1, "111"), backup(Archive, "12")}, "", guardUndecided},
-		"archive ends before WAL":   {all{dir(1, "111", released), backup(Archive, "1")}, "", guardUndecided},
-		"archive of the other side": {all{forked, backup(Archive, "122", func(s *Source) { s.contradicted = all{forked} })}, "", guardUndecided},
-		"newer, but encrypted":      {all{dir(1, "1"), backup(Archive, "11", damaged)}, "", guardUnusable},
+		"archive has another end":   {all{dir(1, "111"), backup(Archive, "12")}, "", ruleUndecided},
+		"archive ends before WAL":   {all{dir(1, "111", released), backup(Archive, "1")}, "", ruleUndecided},
+		"archive of the other side": {all{forked, backup(Archive, "122", func(s *Source) { s.contradicted = all{forked} })}, "", ruleUndecided},
+		"newer, but encrypted":      {all{dir(1, "1"), backup(Archive, "11", damaged)}, "", ruleUnusable},
 		"older and encrypted":       {all{dir(1, "11"), backup(Archive, "1", damaged)}, "m1", ""},
-		"unreadable":                {all{dir(1, "11"), backup(Archive, "1", unreadable)}, "", guardUnusable},
-		"newer, but damaged":        {all{dir(1, "11", damaged), dir(2, "1")}, "", guardUnusable},
+		"unreadable":                {all{dir(1, "11"), backup(Archive, "1", unreadable)}, "", ruleUnusable},
+		"newer, but damaged":        {all{dir(1, "11", damaged), dir(2, "1")}, "", ruleUnusable},
 		"equal and damaged":         {all{dir(1, "11", damaged), dir(2, "11")}, "m2", ""},
 		"newer snapshot":            {all{dir(1, "1"), backup(Snapshot, "11")}, "snapshot", ""},
 		"older snapshot":            {all{backup(Archive, "11"), backup(Snapshot, "1")}, "archive", ""},
-		"foreign snapshot":          {all{dir(1, "11"), backup(Snapshot, "1", foreign)}, "", guardUndecided},
-		"alarm":                     {all{dir(1, "11", alarmed)}, "", guardCorrupt},
+		"foreign snapshot":          {all{dir(1, "11"), backup(Snapshot, "1", foreign)}, "", ruleUndecided},
+		"alarm":                     {all{dir(1, "11", alarmed)}, "", ruleCorrupt},
 	} {
 		for range 2 {
 			got, err := choose(c.sources)
-			if guardOf(err) != c.guard || err == nil && got.Path != c.want {
+			if ruleOf(err) != c.rule || err == nil && got.Path != c.want {
 				t.Errorf("%s: got %v, %v", name, got, err)
 			}
 			slices.Reverse(c.sources)
@@ -127,7 +127,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-func TestGuards(t *testing.T) {
+func TestRules(t *testing.T) {
 	runs := func(p ...peer) func(*facts) { return func(f *facts) { f.peers = p } }
 	both := func(a, b func(*facts)) func(*facts) { return func(f *facts) { a(f); b(f) } }
 	stranger := peer{serves: true, listed: true, peerInfo: &peerpb.InfoResponse{ClusterId: 5, Origin: 5}}
@@ -154,56 +154,56 @@ func TestGuards(t *testing.T) {
 		return func(f *facts) { f.sources, f.explicit = append(f.sources, s...), s[0] }
 	}
 	for name, c := range map[string]struct {
-		change        func(*facts)
-		guard, forced Guard
+		change       func(*facts)
+		rule, forced Rule
 	}{
-		"serves":                  {runs(survivor(2, 2, true)), guardServes, guardServes},
-		"successor runs":          {runs(successor(oldOrigin, nil)), guardRebuilt, guardRebuilt},
+		"serves":                  {runs(survivor(2, 2, true)), ruleServes, ruleServes},
+		"successor runs":          {runs(successor(oldOrigin, nil)), ruleRebuilt, ruleRebuilt},
 		"reused address":          {runs(successor(newOrigin, nil)), "", ""},
-		"archived successor":      {func(f *facts) { f.successor = newOrigin }, guardRebuilt, ""},
-		"prepared to rejoin":      {func(f *facts) { f.awaited = []string{"url"} }, guardRebuilt, ""},
-		"repeated":                {func(f *facts) { f.repeated = true }, guardRebuilt, ""},
-		"hangs":                   {runs(peer{unclear: "timeout"}), guardUnclear, ""},
-		"voter runs":              {runs(survivor(2, 1, false)), guardQuorum, ""},
-		"majority of disks":       {has(dir(2, "1")), guardQuorum, ""},
+		"archived successor":      {func(f *facts) { f.successor = newOrigin }, ruleRebuilt, ""},
+		"prepared to rejoin":      {func(f *facts) { f.awaited = []string{"url"} }, ruleRebuilt, ""},
+		"repeated":                {func(f *facts) { f.repeated = true }, ruleRebuilt, ""},
+		"hangs":                   {runs(peer{unclear: "timeout"}), ruleUnclear, ""},
+		"voter runs":              {runs(survivor(2, 1, false)), ruleQuorum, ""},
+		"majority of disks":       {has(dir(2, "1")), ruleQuorum, ""},
 		"copy of this member":     {has(dir(1, "1")), "", ""},
 		"damaged voter":           {has(dir(2, "1", damaged)), "", ""},
 		"quarantined voter":       {has(dir(2, "1", func(s *Source) { s.barred = true })), "", ""},
-		"newer read replica":      {runs(survivor(4, 3, false)), guardNewer, guardNewer},
-		"newer WAL elsewhere":     {runs(waitsWithDamage(3, 1)), guardNewer, guardNewer},
+		"newer read replica":      {runs(survivor(4, 3, false)), ruleNewer, ruleNewer},
+		"newer WAL elsewhere":     {runs(waitsWithDamage(3, 1)), ruleNewer, ruleNewer},
 		"this one waits, damaged": {both(waitsHere, runs(survivor(3, 1, false))), "", ""},
 		"equal WAL elsewhere":     {runs(waitsWithDamage(2, 1)), "", ""},
 		"replaced WAL elsewhere":  {both(has(dir(1, "112")), runs(waitsWithDamage(5, 1))), "", ""},
-		"stranger in --join":      {runs(stranger), guardServes, guardServes},
-		"election":                {both(uses(backup(Snapshot, "1")), runs(survivor(2, 2, false), survivor(3, 2, false))), guardServes, guardServes},
-		"old copy of survivor":    {both(both(wiped, has(dir(2, "1"))), runs(survivor(2, 5, false))), guardNewer, guardNewer},
-		"successor survives":      {both(both(wiped, has(backup(Snapshot, "1"))), runs(lonely)), guardNewer, guardNewer},
-		"has met a successor":     {func(f *facts) { f.own.record.QuarantineReason = "it stands aside" }, guardRebuilt, ""},
-		"other has met one":       {runs(quarantined), guardRebuilt, ""},
+		"stranger in --join":      {runs(stranger), ruleServes, ruleServes},
+		"election":                {both(uses(backup(Snapshot, "1")), runs(survivor(2, 2, false), survivor(3, 2, false))), ruleServes, ruleServes},
+		"old copy of survivor":    {both(both(wiped, has(dir(2, "1"))), runs(survivor(2, 5, false))), ruleNewer, ruleNewer},
+		"successor survives":      {both(both(wiped, has(backup(Snapshot, "1"))), runs(lonely)), ruleNewer, ruleNewer},
+		"has met a successor":     {func(f *facts) { f.own.record.QuarantineReason = "it stands aside" }, ruleRebuilt, ""},
+		"other has met one":       {runs(quarantined), ruleRebuilt, ""},
 		"alarm":                   {uses(dir(2, "11", alarmed)), "", ""},
-		"alarm and removed":       {uses(dir(4, "11", alarmed)), guardRemoved, ""},
+		"alarm and removed":       {uses(dir(4, "11", alarmed)), ruleRemoved, ""},
 		"change is unfinished":    {both(changing, has(dir(2, "1"))), "", ""},
-		"other knows its end":     {both(changing, has(dir(2, "11"))), guardQuorum, ""},
-		"removed":                 {has(dir(4, "111")), guardRemoved, ""},
+		"other knows its end":     {both(changing, has(dir(2, "11"))), ruleQuorum, ""},
+		"removed":                 {has(dir(4, "111")), ruleRemoved, ""},
 		"earlier on purpose":      {uses(backup(Snapshot, "1"), dir(2, "11")), "", ""},
-		"newest on purpose":       {uses(dir(2, "111")), guardQuorum, ""},
-		"stalled archive":         {uses(dir(2, "111", released), backup(Archive, "1")), guardQuorum, ""},
-		"named by the alarm":      {uses(dir(2, "11", func(s *Source) { s.alarms = map[member.ID]uint64{2: 1} })), guardCorrupt, ""},
-		"unused on purpose":       {uses(dir(1, "11", func(s *Source) { s.Empty = true })), guardNoData, ""},
-		"encrypted on purpose":    {uses(backup(Archive, "11", damaged)), guardUnusable, guardUnusable},
-		"damaged on purpose":      {uses(dir(2, "11", damaged, func(s *Source) { s.damage = errors.New("bit") })), guardUnusable, ""},
-		"other may know its end":  {both(changing, runs(survivor(2, 1, false))), guardQuorum, ""},
-		"empty on purpose":        {uses(dir(2, "")), guardNoData, guardNoData},
+		"newest on purpose":       {uses(dir(2, "111")), ruleQuorum, ""},
+		"stalled archive":         {uses(dir(2, "111", released), backup(Archive, "1")), ruleQuorum, ""},
+		"named by the alarm":      {uses(dir(2, "11", func(s *Source) { s.alarms = map[member.ID]uint64{2: 1} })), ruleCorrupt, ""},
+		"unused on purpose":       {uses(dir(1, "11", func(s *Source) { s.Empty = true })), ruleNoData, ""},
+		"encrypted on purpose":    {uses(backup(Archive, "11", damaged)), ruleUnusable, ruleUnusable},
+		"damaged on purpose":      {uses(dir(2, "11", damaged, func(s *Source) { s.damage = errors.New("bit") })), ruleUnusable, ""},
+		"other may know its end":  {both(changing, runs(survivor(2, 1, false))), ruleQuorum, ""},
+		"empty on purpose":        {uses(dir(2, "")), ruleNoData, ruleNoData},
 		"undo by a minority":      {uses(dir(1, "1", foreign)), "", ""},
 		"undo by a majority":      {uses(dir(1, "1", foreign), dir(2, "1", foreign)), "", ""},
 		"archive of predecessor":  {both(inherits, has(backup(Archive, "1", foreign))), "", ""},
-		"force is no choice":      {has(dir(2, "1", unreadable)), guardUnusable, guardUnusable},
+		"force is no choice":      {has(dir(2, "1", unreadable)), ruleUnusable, ruleUnusable},
 	} {
-		for force, want := range map[bool]Guard{false: c.guard, true: c.forced} {
+		for force, want := range map[bool]Rule{false: c.rule, true: c.forced} {
 			own := dir(1, "11")
 			f := &facts{own: own, sources: []*Source{own}, force: force}
 			c.change(f)
-			if _, err := f.decide(); guardOf(err) != want {
+			if _, err := f.decide(); ruleOf(err) != want {
 				t.Errorf("%s, force %t: got %v, want %q", name, force, err, want)
 			}
 		}
@@ -274,7 +274,7 @@ func TestRejoinNamesFallingFencingTokens(t *testing.T) {
 	for predecessor, falls := range map[uint64]bool{oldOrigin: true, 5: false} {
 		own.record.Predecessor = &peerpb.Predecessor{Origin: predecessor}
 		_, err := admit(own, nil, []peer{survivor(2, 5, true)}, false)
-		if guardOf(err) != guardUnrelated || strings.Contains(err.Error(), "FALL from 9000") != falls {
+		if ruleOf(err) != ruleUnrelated || strings.Contains(err.Error(), "FALL from 9000") != falls {
 			t.Errorf("made from the origin %d: got %v", predecessor, err)
 		}
 	}
@@ -286,7 +286,7 @@ func TestRejoinNamesARebuiltMemberThatIsQuarantined(t *testing.T) {
 	rebuilt.serves = false
 	rebuilt.peerInfo.Aside = true
 	_, err := admit(dir(1, "1"), nil, []peer{rebuilt}, true)
-	if guardOf(err) != guardNoCluster || !strings.Contains(err.Error(), "coordd overrule") {
+	if ruleOf(err) != ruleNoCluster || !strings.Contains(err.Error(), "coordd overrule") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -319,37 +319,37 @@ func TestAdmit(t *testing.T) {
 	for name, c := range map[string]struct {
 		own   *Source
 		peers []peer
-		guard Guard
+		rule  Rule
 		loses bool
 	}{
-		"nobody serves":        {dir(1, "1"), []peer{survivor(2, 1, false)}, guardNoCluster, false},
-		"both sides serve":     {dir(1, "1"), []peer{survivor(2, 1, true), rebuilt[0]}, guardSeveral, false},
+		"nobody serves":        {dir(1, "1"), []peer{survivor(2, 1, false)}, ruleNoCluster, false},
+		"both sides serve":     {dir(1, "1"), []peer{survivor(2, 1, true), rebuilt[0]}, ruleSeveral, false},
 		"empty machine":        {dir(1, "", foreign), rebuilt, "", false},
 		"equal":                {dir(1, "12"), rebuilt, "", false},
 		"another has joined":   {dir(1, "12"), []peer{newcomer, rebuilt[0]}, "", false},
 		"behind":               {dir(1, "1"), rebuilt, "", false},
-		"ahead":                {dir(1, "122"), rebuilt, guardLostWrites, true},
-		"maybe acknowledged":   {dir(1, "122", uncommitted), rebuilt, guardLostWrites, true},
+		"ahead":                {dir(1, "122"), rebuilt, ruleLostWrites, true},
+		"maybe acknowledged":   {dir(1, "122", uncommitted), rebuilt, ruleLostWrites, true},
 		"replaced entries":     {dir(1, "111", uncommitted), rebuilt, "", false},
 		"ahead without write":  {dir(1, "123", func(s *Source) { s.log[2].Data = nil }), rebuilt, "", false},
-		"ahead in data file":   {dir(1, "1222", released), rebuilt, guardLostWrites, true},
-		"diverged":             {dir(1, "11"), rebuilt, guardLostWrites, true},
-		"later leader's write": {dir(1, "134", uncommitted, func(s *Source) { s.log[2].Data = nil }), rebuilt, guardLostWrites, true},
-		"committed by a later": {dir(1, "1113", uncommitted, func(s *Source) { s.log[3].Data = nil }), rebuilt, guardLostWrites, true},
-		"later term":           {dir(1, "3"), rebuilt, guardLostWrites, true},
+		"ahead in data file":   {dir(1, "1222", released), rebuilt, ruleLostWrites, true},
+		"diverged":             {dir(1, "11"), rebuilt, ruleLostWrites, true},
+		"later leader's write": {dir(1, "134", uncommitted, func(s *Source) { s.log[2].Data = nil }), rebuilt, ruleLostWrites, true},
+		"committed by a later": {dir(1, "1113", uncommitted, func(s *Source) { s.log[3].Data = nil }), rebuilt, ruleLostWrites, true},
+		"later term":           {dir(1, "3"), rebuilt, ruleLostWrites, true},
 		"damaged WAL":          {dir(1, "1", unreadable), rebuilt, "", true},
-		"WAL not named":        {dir(1, "1", func(s *Source) { s.noWAL = true }), rebuilt, guardUnusable, true},
-		"unrelated":            {dir(1, "1", foreign), rebuilt, guardUnrelated, true},
-		"source not reported":  {dir(1, "1"), []peer{successor(oldOrigin, nil)}, guardLostWrites, true},
+		"WAL not named":        {dir(1, "1", func(s *Source) { s.noWAL = true }), rebuilt, ruleUnusable, true},
+		"unrelated":            {dir(1, "1", foreign), rebuilt, ruleUnrelated, true},
+		"source not reported":  {dir(1, "1"), []peer{successor(oldOrigin, nil)}, ruleLostWrites, true},
 		"earlier on purpose":   {dir(1, "122"), chosen, "", true},
 		"undone":               {dir(1, "1", foreign), chosen, "", true},
 		"removed":              {dir(4, "1"), []peer{survivor(2, 5, true)}, "", false},
 	} {
 		a, err := admit(c.own, nil, c.peers, false)
-		if guardOf(err) != c.guard || (a.loss != "") != c.loses || a.member {
+		if ruleOf(err) != c.rule || (a.loss != "") != c.loses || a.member {
 			t.Errorf("%s: got %+v, %v", name, a, err)
 		}
-		if _, err := admit(c.own, nil, c.peers, true); (err != nil) != (c.guard == guardNoCluster || c.guard == guardSeveral) {
+		if _, err := admit(c.own, nil, c.peers, true); (err != nil) != (c.rule == ruleNoCluster || c.rule == ruleSeveral) {
 			t.Errorf("%s with force: got %v", name, err)
 		}
 	}
@@ -362,9 +362,9 @@ func TestAdmit(t *testing.T) {
 func TestWALWithoutFurtherWritesIsNotNewer(t *testing.T) {
 	own := dir(1, "111", damaged, func(s *Source) { s.log[2].Data = nil })
 	archived := backup(Archive, "11")
-	for end, want := range map[uint64]Guard{3: "", 4: guardNewer} {
+	for end, want := range map[uint64]Rule{3: "", 4: ruleNewer} {
 		f := facts{own: own, sources: []*Source{own, archived}, peers: []peer{waitsWithDamage(end, 1)}}
-		if chosen, err := f.decide(); chosen != archived || guardOf(err) != want {
+		if chosen, err := f.decide(); chosen != archived || ruleOf(err) != want {
 			t.Errorf("beside a WAL that ends at entry %d: got %v, %v", end, chosen, err)
 		}
 	}
@@ -380,9 +380,9 @@ func TestEarlierAnswerOfAStoppedMemberCounts(t *testing.T) {
 	foreigner.peerInfo.Origin++
 	for name, c := range map[string]struct {
 		change func(*facts)
-		want   Guard
+		want   Rule
 	}{
-		"ahead":               {func(*facts) {}, guardNewer},
+		"ahead":               {func(*facts) {}, ruleNewer},
 		"level":               {func(f *facts) { f.heard = heard(waitsWithDamage(2, 1)) }, ""},
 		"other cluster":       {func(f *facts) { f.heard = heard(foreigner) }, ""},
 		"level since":         {func(f *facts) { f.peers = []peer{waitsWithDamage(2, 1)} }, ""},
@@ -390,7 +390,7 @@ func TestEarlierAnswerOfAStoppedMemberCounts(t *testing.T) {
 		"chosen archive": {func(f *facts) {
 			f.explicit = backup(Archive, "11")
 			f.sources = append(f.sources, f.explicit)
-		}, guardNewer},
+		}, ruleNewer},
 		"earlier on purpose": {func(f *facts) {
 			f.explicit = backup(Snapshot, "1")
 			f.sources = append(f.sources, f.explicit)
@@ -399,7 +399,7 @@ func TestEarlierAnswerOfAStoppedMemberCounts(t *testing.T) {
 		own := dir(1, "11")
 		f := &facts{own: own, sources: []*Source{own}, heard: heard(ahead)}
 		c.change(f)
-		if _, err := f.decide(); guardOf(err) != c.want {
+		if _, err := f.decide(); ruleOf(err) != c.want {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}
@@ -407,11 +407,11 @@ func TestEarlierAnswerOfAStoppedMemberCounts(t *testing.T) {
 
 func TestWALWithoutItsDataDirectoryCounts(t *testing.T) {
 	own := dir(1, "111")
-	for id, want := range map[uint64]Guard{2: guardNewer, 9: ""} {
+	for id, want := range map[uint64]Rule{2: ruleNewer, 9: ""} {
 		lone := waitsWithDamage(4, 1)
 		lone.peerInfo.Origin, lone.peerInfo.MemberId = 0, id
 		f := facts{own: own, sources: []*Source{own}, peers: []peer{lone}}
-		if _, err := f.decide(); guardOf(err) != want {
+		if _, err := f.decide(); ruleOf(err) != want {
 			t.Errorf("beside the WAL of member %d: got %v", id, err)
 		}
 	}

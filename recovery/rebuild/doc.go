@@ -22,8 +22,8 @@
 //   - Undo: a rebuild from the kept files of the cluster that the member's present one has replaced.
 //   - Copy: a cluster for staging or tests, which runs beside that of its source. See copy.go.
 //   - Peer info: what a running member answers about itself.
-//   - Guard: one reason to refuse, see [Guard].
-//   - Objection: the refusal of a guard that lacks proof, which --force overrides.
+//   - Rule: one reason to refuse, see [Rule].
+//   - Objection: the refusal of a rule that lacks proof, which --force overrides.
 //   - Kept files: the old files of the member, under a dated name in their own directory. Nothing here deletes them.
 //
 // # Invariants

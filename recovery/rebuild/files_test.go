@@ -63,7 +63,7 @@ func TestSecondRejoinComparesTheKeptFiles(t *testing.T) {
 	// A container may mount the volume at another path.
 	moved := datadir.Dir{Root: filepath.Join(t.TempDir(), "moved")}
 	must.OK(t, os.Rename(d.Root, moved.Root))
-	if _, err := Rejoin(t.Context(), machineAt(moved, rebuiltFrom(s, 2)), RejoinOptions{}); guardOf(err) != guardLostWrites {
+	if _, err := Rejoin(t.Context(), machineAt(moved, rebuiltFrom(s, 2)), RejoinOptions{}); ruleOf(err) != ruleLostWrites {
 		t.Errorf("with older data: got %v", err)
 	}
 	next := rebuiltFrom(&Source{Origin: first.Origin}, 100)
@@ -75,7 +75,7 @@ func TestFilesOfAnInterruptedRecoverCount(t *testing.T) {
 	must.OK(t, os.Rename(d.Member(), d.Old()), os.Mkdir(filepath.Join(d.Root, layout.NewMember), 0o700))
 	m := machineAt(d, rebuiltFrom(s, 2))
 	m.PeerURLs = s.self().PeerURLs
-	if _, err := Rejoin(t.Context(), m, RejoinOptions{DryRun: true}); guardOf(err) != guardLostWrites {
+	if _, err := Rejoin(t.Context(), m, RejoinOptions{DryRun: true}); ruleOf(err) != ruleLostWrites {
 		t.Errorf("rejoin: got %v", err)
 	}
 	m.Addresses = nil
@@ -90,7 +90,7 @@ func TestRepeatedRebuildSeesAnotherCluster(t *testing.T) {
 	d, s := stoppedMember(t)
 	must.Get(Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}))(t)
 	m := machineAt(d, rebuiltFrom(s, s.Index))
-	if plan, err := Rebuild(t.Context(), m, Options{}); guardOf(err) != guardRebuilt || plan.Outcome != Planned {
+	if plan, err := Rebuild(t.Context(), m, Options{}); ruleOf(err) != ruleRebuilt || plan.Outcome != Planned {
 		t.Errorf("got %v, %v", plan.Outcome, err)
 	}
 	must.Get(Rejoin(t.Context(), m, RejoinOptions{}))(t)
@@ -122,7 +122,7 @@ func TestUnusedResultKnowsItsLastWrite(t *testing.T) {
 	} {
 		cluster := rebuiltFrom(&Source{Origin: s.Origin, Term: c.term}, c.index)
 		_, err := Rejoin(t.Context(), machineAt(d, cluster), RejoinOptions{DryRun: true})
-		if c.refused && guardOf(err) != guardLostWrites || !c.refused && err != nil {
+		if c.refused && ruleOf(err) != ruleLostWrites || !c.refused && err != nil {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -158,7 +158,7 @@ func TestClusterStartsWhileTheOperatorReadsThePlan(t *testing.T) {
 		return nil
 	}
 	_, err := Rebuild(t.Context(), machineAt(d, neighbour), Options{Force: true, Confirm: elect})
-	if guardOf(err) != guardServes || neighbour.Leader == 0 {
+	if ruleOf(err) != ruleServes || neighbour.Leader == 0 {
 		t.Errorf("got %v", err)
 	}
 }
@@ -166,7 +166,7 @@ func TestClusterStartsWhileTheOperatorReadsThePlan(t *testing.T) {
 func TestMemberRunsWithAnotherDirectory(t *testing.T) {
 	m := machineAt(datadir.Dir{Root: t.TempDir()}, rebuiltFrom(dir(1, "1"), 1))
 	m.PeerURLs = []string{m.Addresses[0].URL}
-	if _, err := Rejoin(t.Context(), m, RejoinOptions{Force: true}); guardOf(err) != guardRunning {
+	if _, err := Rejoin(t.Context(), m, RejoinOptions{Force: true}); ruleOf(err) != ruleRunning {
 		t.Errorf("got %v", err)
 	}
 }
@@ -200,11 +200,11 @@ func TestDataFileWithoutKeys(t *testing.T) {
 			m.PeerURLs = []string{"http://here:1"}
 
 			_, err := Rebuild(t.Context(), m, Options{Force: true})
-			if guardOf(err) != guardUnusable || !strings.Contains(err.Error(), "EMPTY") {
+			if ruleOf(err) != ruleUnusable || !strings.Contains(err.Error(), "EMPTY") {
 				t.Errorf("without a choice: got %v", err)
 			}
 			for _, dryRun := range []bool{true, false} {
-				if _, err := Rebuild(t.Context(), m, Options{Use: d.Root, DryRun: dryRun}); guardOf(err) != guardNoData {
+				if _, err := Rebuild(t.Context(), m, Options{Use: d.Root, DryRun: dryRun}); ruleOf(err) != ruleNoData {
 					t.Fatalf("with a choice, dry run %t: got %v", dryRun, err)
 				}
 			}

@@ -9,7 +9,7 @@ import (
 
 // objection is a reason to refuse that depends on something that only the operator knows.
 type objection struct {
-	guard Guard
+	rule Rule
 	// reason is what was found, and advice is the safe next step.
 	reason, advice string
 	// unless is the condition under which --force is right. It follows the word "if".
@@ -53,7 +53,7 @@ func refuseAll(objections []objection) error {
 	}
 	first := objections[0]
 	if len(objections) == 1 {
-		return refuse(first.guard, "%s: %s.%s\nOnly if %s, add --force",
+		return refuse(first.rule, "%s: %s.%s\nOnly if %s, add --force",
 			first.reason, first.advice, indented(first.sides), first.unless)
 	}
 	var reasons, conditions string
@@ -61,6 +61,6 @@ func refuseAll(objections []objection) error {
 		reasons += keytext.Sprintf("\n  %d. %s: %s", i+1, o.reason, o.advice)
 		conditions += keytext.Sprintf("\n  %d. %s", i+1, o.unless)
 	}
-	return refuse(first.guard, "there are %d reasons not to go on:%s%s\nAdd --force only if ALL of this is true:%s",
+	return refuse(first.rule, "there are %d reasons not to go on:%s%s\nAdd --force only if ALL of this is true:%s",
 		len(objections), keytext.Layout(reasons), indented(sidesOf(objections)), keytext.Layout(conditions))
 }

@@ -108,7 +108,7 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 	archiveErr := r.listArchive(ctx)
 	files, err := r.peekAll(ctx, r.BackupDir)
 	found := r.sortOut(files, nil, r.timelines)
-	sources := slices.Concat(r.timelines, r.witnessesIn(found))
+	sources := slices.Concat(r.timelines, r.proofsIn(found))
 	if info, err := os.Stat(o.Use); err == nil && info.Mode().IsRegular() {
 		chosen := &Source{Kind: Snapshot, Path: o.Use}
 		// The rebuild reports a file that cannot be read.
@@ -123,9 +123,9 @@ func (m Machine) Backups(ctx context.Context, o Options) (all []Backup, err erro
 	return all, errors.Join(archiveErr, err)
 }
 
-// witnessesIn returns the snapshots of clusters that have run here. If there are none, the members may have new
+// proofsIn returns the snapshots of clusters that have run here. If there are none, the members may have new
 // addresses, as containers do, so this member's name has to do.
-func (m *Machine) witnessesIn(found sorted) []*Source {
+func (m *Machine) proofsIn(found sorted) []*Source {
 	if here := slices.Concat(found.own, found.replaced); len(here) > 0 {
 		return here
 	}

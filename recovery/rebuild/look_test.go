@@ -47,7 +47,7 @@ func TestPreviewHasTheSessionsWhileTheClusterServes(t *testing.T) {
 	m := machineAt(datadir.Dir{Root: t.TempDir()}, &peerpb.InfoResponse{ClusterId: uint64(s.cluster), Origin: s.Origin, Leader: 1})
 	m.PeerURLs = []string{"http://here:2380"}
 	plan, err := Rebuild(t.Context(), m, Options{DryRun: true, Use: d.Data()})
-	if guardOf(err) != guardServes || plan.Order == "" || plan.Sessions == nil {
+	if ruleOf(err) != ruleServes || plan.Order == "" || plan.Sessions == nil {
 		t.Errorf("got the order %q, the sessions %v, and %v", plan.Order, plan.Sessions, err)
 	}
 }

@@ -143,33 +143,33 @@ const (
 	Skipped     Outcome = "skipped"      // the command is meant for another machine
 )
 
-// Guard names a reason to refuse.
-type Guard string
+// Rule names a reason to refuse.
+type Rule string
 
-// The guards.
+// The rules.
 const (
-	guardNoData     Guard = "no-data"
-	guardUnusable   Guard = "unusable-source"
-	guardUndecided  Guard = "undecided"
-	guardCorrupt    Guard = "corrupt"
-	guardRunning    Guard = "member-runs"
-	guardServes     Guard = "cluster-serves"
-	guardRebuilt    Guard = "already-rebuilt"
-	guardUnclear    Guard = "unclear-answer"
-	guardQuorum     Guard = "quorum-possible"
-	guardNewer      Guard = "newer-elsewhere"
-	guardRemoved    Guard = "removed-member"
-	guardNoCluster  Guard = "no-cluster"
-	guardSeveral    Guard = "several-clusters"
-	guardUnrelated  Guard = "unrelated"
-	guardLostWrites Guard = "lost-writes"
-	guardNameTaken  Guard = "name-taken"
+	ruleNoData     Rule = "no-data"
+	ruleUnusable   Rule = "unusable-source"
+	ruleUndecided  Rule = "undecided"
+	ruleCorrupt    Rule = "corrupt"
+	ruleRunning    Rule = "member-runs"
+	ruleServes     Rule = "cluster-serves"
+	ruleRebuilt    Rule = "already-rebuilt"
+	ruleUnclear    Rule = "unclear-answer"
+	ruleQuorum     Rule = "quorum-possible"
+	ruleNewer      Rule = "newer-elsewhere"
+	ruleRemoved    Rule = "removed-member"
+	ruleNoCluster  Rule = "no-cluster"
+	ruleSeveral    Rule = "several-clusters"
+	ruleUnrelated  Rule = "unrelated"
+	ruleLostWrites Rule = "lost-writes"
+	ruleNameTaken  Rule = "name-taken"
 )
 
-// Refusal is the error of a guard. The member's files are unchanged.
+// Refusal is the error of a rule. The member's files are unchanged.
 type Refusal struct {
-	Guard Guard
-	Text  string
+	Rule Rule
+	Text string
 	// Source is the source whose Problem is part of Text, or nil.
 	Source *Source
 	// choices is set if Text lists the sources among which the operator must choose.
@@ -185,7 +185,7 @@ func (r *Refusal) Layout() keytext.Layout { return keytext.Layout(r.Text) }
 // FoundNoCluster reports whether err is the refusal of a rejoin that has found no serving cluster.
 func FoundNoCluster(err error) bool {
 	refusal, ok := errors.AsType[*Refusal](err)
-	return ok && refusal.Guard == guardNoCluster
+	return ok && refusal.Rule == ruleNoCluster
 }
 
 // ListsChoices reports whether err is a refusal that lists the sources among which the operator must choose.
@@ -195,10 +195,10 @@ func ListsChoices(err error) bool {
 }
 
 // refuse returns a refusal. It lists choices if one of its arguments does.
-func refuse(g Guard, format string, args ...any) error {
+func refuse(g Rule, format string, args ...any) error {
 	lists := func(arg any) bool {
 		cause, _ := arg.(error)
 		return ListsChoices(cause)
 	}
-	return &Refusal{Guard: g, Text: keytext.Sprintf(format, args...), choices: slices.ContainsFunc(args, lists)}
+	return &Refusal{Rule: g, Text: keytext.Sprintf(format, args...), choices: slices.ContainsFunc(args, lists)}
 }

@@ -107,7 +107,7 @@ func (r *rebuilding) order(chosen *Source) string {
 		// --use snapshot could mean a later file by then.
 		o.Use = r.explicit.Path
 	}
-	for _, s := range slices.Concat(r.sources, r.timelines, r.witnesses) {
+	for _, s := range slices.Concat(r.sources, r.timelines, r.proofs) {
 		o.Seen = max(o.Seen, s.Revision)
 	}
 	for _, p := range r.peers {
@@ -137,8 +137,8 @@ func (r *rebuilding) clustersHere(chosen *Source) []uint64 {
 			origins = append(origins, p.peerInfo.GetOrigin())
 		}
 	}
-	onlyWitness := slices.Max(origins) == 0
-	if !r.copies && (chosen.Kind != Snapshot || r.ranHere(chosen) || onlyWitness) {
+	onlyProof := slices.Max(origins) == 0
+	if !r.copies && (chosen.Kind != Snapshot || r.ranHere(chosen) || onlyProof) {
 		origins = append(origins, chosen.Origin)
 	}
 	return slices.DeleteFunc(origins, func(origin uint64) bool { return origin == 0 })

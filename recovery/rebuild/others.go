@@ -43,22 +43,22 @@ func (f *facts) checkBeside(p peer, related bool) error {
 	rebuilt := p.peerInfo.Predecessor != nil && !p.belongsTo(f.own)
 	switch {
 	case rebuilt && p.replaces(f.own), rebuilt && p.serves && f.own.Empty:
-		return refuse(guardRebuilt, "%v belongs to a cluster that was rebuilt or restored already: %s.\n"+
+		return refuse(ruleRebuilt, "%v belongs to a cluster that was rebuilt or restored already: %s.\n"+
 			"To replace that cluster instead, stop all its members first%s", p, adviseRejoin, otherwise)
 	case rebuilt && p.serves:
-		return refuse(guardRebuilt, "%v belongs to a cluster that was rebuilt or restored already, but not from these data:%s\n"+
+		return refuse(ruleRebuilt, "%v belongs to a cluster that was rebuilt or restored already, but not from these data:%s\n"+
 			"To keep these data, stop all its members, and repeat the command. To keep that cluster, %s%s",
 			p, indented(sides(f.own, p.profile())), adviseRejoin, otherwise)
 	case p.serves && hasData(f.own) && f.own.Problem == "" && !p.belongsTo(f.own):
-		return refuse(guardServes, "the cluster of %v serves, and it was not made from the data in %s:%s\n"+
+		return refuse(ruleServes, "the cluster of %v serves, and it was not made from the data in %s:%s\n"+
 			"To replace that cluster, stop all its members, and repeat the command. To keep it, %s%s",
 			p, f.own.Path, indented(sides(f.own, p.profile())), adviseRejoin, otherwise)
 	case p.serves:
-		return refuse(guardServes, "the cluster of %v serves, so a rebuild would create a second one.\n"+
+		return refuse(ruleServes, "the cluster of %v serves, so a rebuild would create a second one.\n"+
 			"To replace its data, stop all its members, and repeat the command. To return to it with a lost or "+
 			"damaged member, %s%s", p, adviseRejoin, otherwise)
 	case f.mayElect(p):
-		return refuse(guardServes, "most voters in the cluster of %v run, so it serves as soon as they elect a leader, "+
+		return refuse(ruleServes, "most voters in the cluster of %v run, so it serves as soon as they elect a leader, "+
 			"and a rebuild would create a second one.\nIf they elect none, `coordd doctor` says why. "+
 			"To replace its data, stop all its members, and repeat the command%s", p, otherwise)
 	}
@@ -78,12 +78,12 @@ func (f *facts) mayElect(p peer) bool {
 
 // signsOfOthers returns the signs of another cluster that does not answer now. chosen may be nil.
 func (f *facts) signsOfOthers(chosen *Source) (signs []objection) {
-	if o := f.signOfRival(chosen); o.reason != "" {
+	if o := f.signOfCompetitor(chosen); o.reason != "" {
 		signs = append(signs, o)
 	}
 	if f.repeated {
 		signs = append(signs, objection{
-			guard:  guardRebuilt,
+			rule:   ruleRebuilt,
 			reason: "the same command has created this member, which has run since",
 			advice: "just start it",
 			unless: "you want to rebuild again, and to give up the writes since then",
@@ -97,7 +97,7 @@ func (f *facts) unclearAnswers() (signs []objection) {
 	for _, p := range f.peers {
 		if p.peerInfo == nil {
 			signs = append(signs, objection{
-				guard:  guardUnclear,
+				rule:   ruleUnclear,
 				reason: fmt.Sprintf("%v may run, but does not answer (%s)", p, p.unclear),
 				advice: "stop it, or give this command the member's settings with the secret or the certificates",
 				unless: "you know that no member runs at " + p.url,
@@ -107,9 +107,10 @@ func (f *facts) unclearAnswers() (signs []objection) {
 	return signs
 }
 
-// signOfRival returns the best sign of a cluster in the place of this member's. Its reason is empty if there is none.
-func (f *facts) signOfRival(chosen *Source) objection {
-	o := objection{guard: guardRebuilt, unless: "that cluster is lost or unwanted, and all its members are stopped"}
+// signOfCompetitor returns the best sign of a cluster in the place of this member's. Its reason is empty if there is
+// none.
+func (f *facts) signOfCompetitor(chosen *Source) objection {
+	o := objection{rule: ruleRebuilt, unless: "that cluster is lost or unwanted, and all its members are stopped"}
 	quarantined := func(p peer) bool { return p.belongsTo(f.own) && p.peerInfo.Aside }
 	switch {
 	case f.choseSuccessor(chosen):
@@ -128,9 +129,9 @@ func (f *facts) signOfRival(chosen *Source) objection {
 	case len(f.awaited) > 0:
 		o.reason = "`coordd rejoin` has prepared this member for the cluster at " + strings.Join(f.awaited, ", ")
 		o.advice = "start that cluster, and then this member"
-	case f.own.record.Rival != nil:
-		o.reason, o.advice = f.describeRival(f.own.record.Rival)
-		o.sides = sides(f.own, lineage.ProfileOf(f.own.record.Rival))
+	case f.own.record.Competitor != nil:
+		o.reason, o.advice = f.describeCompetitor(f.own.record.Competitor)
+		o.sides = sides(f.own, lineage.ProfileOf(f.own.record.Competitor))
 	case f.own.record.QuarantineReason != "" || slices.ContainsFunc(f.peers, quarantined):
 		o.reason = standsAside
 		o.advice = "`coordd doctor` at that member compares both clusters"
@@ -146,10 +147,10 @@ func (f *facts) choseSuccessor(chosen *Source) bool {
 // standsAside begins the reason for a member that is quarantined.
 const standsAside = "a member of this cluster stands aside, because it has met another cluster in its place"
 
-// describeRival returns the reason and the advice for the cluster for which this member is quarantined.
-func (f *facts) describeRival(rival *peerpb.InfoResponse) (reason, advice string) {
+// describeCompetitor returns the reason and the advice for the cluster for which this member is quarantined.
+func (f *facts) describeCompetitor(competitor *peerpb.InfoResponse) (reason, advice string) {
 	const join = "start that cluster, which the member's log names, and " + adviseRejoin
-	if lineage.Of(rival).Replaces(f.own.lineage()) {
+	if lineage.Of(competitor).Replaces(f.own.lineage()) {
 		return standsAside, join
 	}
 	return standsAside + ", which was not made from these data", "compare both. To keep the other one, " + join

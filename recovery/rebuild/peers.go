@@ -123,12 +123,12 @@ func (p peer) hasMemberAt(urls []string) bool {
 // checkStopped refuses if the member of this machine runs, with its own directory or with another one.
 func checkStopped(own *Source, urls []string, peers []peer) error {
 	if own.Running {
-		return refuse(guardRunning, "the member in %s runs: stop it (with the packages: systemctl stop coordd), "+
+		return refuse(ruleRunning, "the member in %s runs: stop it (with the packages: systemctl stop coordd), "+
 			"and repeat the command", own.Path)
 	}
 	for _, p := range peers {
 		if p.peerInfo != nil && slices.Contains(urls, p.url) {
-			return refuse(guardRunning, "%v runs at the address of this member, but not with %s: "+
+			return refuse(ruleRunning, "%v runs at the address of this member, but not with %s: "+
 				"stop it, or correct the data directory and the address in the settings", p, own.Path)
 		}
 	}

@@ -62,7 +62,7 @@ func TestDamagedRecordThatTheDataFileHas(t *testing.T) {
 
 	dry := RejoinOptions{DryRun: true}
 	must.Get(Rejoin(t.Context(), machineAt(d, rebuiltFrom(s, s.Index)), dry))(t)
-	if _, err := Rejoin(t.Context(), machineAt(d, rebuiltFrom(s, s.applied)), dry); guardOf(err) != guardLostWrites {
+	if _, err := Rejoin(t.Context(), machineAt(d, rebuiltFrom(s, s.applied)), dry); ruleOf(err) != ruleLostWrites {
 		t.Errorf("rejoin with a cluster that has only the data file: got %v", err)
 	}
 	same := &peerpb.InfoResponse{ClusterId: uint64(s.cluster), Origin: s.Origin, Leader: 1}
@@ -84,7 +84,7 @@ func TestDamagedRecordThatTheDataFileHas(t *testing.T) {
 
 func TestDamagedRecordThatTheDataFileLacks(t *testing.T) {
 	d, _ := withDamagedWrite(t, 1)
-	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}); guardOf(err) != guardUnusable {
+	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true}); ruleOf(err) != ruleUnusable {
 		t.Errorf("got %v", err)
 	}
 }

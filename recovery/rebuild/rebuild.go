@@ -42,7 +42,7 @@ type Options struct {
 	Order string
 	// KeepLeases leaves the sessions as they are, see package sessions.
 	KeepLeases bool
-	// Force overrides the guards that lack proof. It never chooses a source.
+	// Force overrides the rules that lack proof. It never chooses a source.
 	Force  bool
 	DryRun bool
 	// Confirm is called before anything changes, and again if the new data add to Plan.Overridden or Plan.Rights. Its
@@ -119,8 +119,8 @@ type rebuilding struct {
 	replaced string
 	// unusedUndo is set if that command was an undo.
 	unusedUndo bool
-	// witnesses has the snapshots that can show that an order is spent.
-	witnesses []*Source
+	// proofs has the snapshots that can show that an order is spent.
+	proofs []*Source
 	// addressUnknown is set if PeerURLs is only the default, because the member runs, which locks its data file.
 	addressUnknown bool
 	// checksum is for the receipt.
@@ -314,7 +314,7 @@ func (r *rebuilding) run(ctx context.Context) (err error) {
 	if chosen != nil {
 		r.describe(chosen, r.expectedState(chosen))
 		refusal, refused := errors.AsType[*Refusal](err)
-		r.plan.Preview = r.DryRun && refused && refusal.Guard == guardServes && (r.byChoice() || r.copies) && chosen.Problem == ""
+		r.plan.Preview = r.DryRun && refused && refusal.Rule == ruleServes && (r.byChoice() || r.copies) && chosen.Problem == ""
 	}
 	if r.plan.Preview {
 		r.previewSessions(ctx, chosen.stored())
@@ -374,7 +374,7 @@ func (r *rebuilding) decideVerified(ctx context.Context) (*Source, error) {
 			return chosen, err
 		}
 		// Damage must be known before a refusal names --force, which would accept it.
-		quorum := slices.ContainsFunc(r.objections(chosen), func(o objection) bool { return o.guard == guardQuorum })
+		quorum := slices.ContainsFunc(r.objections(chosen), func(o objection) bool { return o.rule == ruleQuorum })
 		i := slices.IndexFunc(r.sources, func(s *Source) bool {
 			return (s == chosen.stored() || quorum && s.id != 0) && !s.verified && !s.Running && s.Kind != Archive
 		})

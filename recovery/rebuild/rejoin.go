@@ -145,8 +145,8 @@ func (r *rejoining) run(ctx context.Context) error {
 		return err
 	}
 	a, err := r.decide(ctx, peers)
-	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Guard == guardNoCluster && r.rebuilt {
-		return refuse(guardNoCluster, "%s has the rebuilt member: start it, and run `coordd rejoin` on the other machines",
+	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Rule == ruleNoCluster && r.rebuilt {
+		return refuse(ruleNoCluster, "%s has the rebuilt member: start it, and run `coordd rejoin` on the other machines",
 			r.Dir.Root)
 	}
 	if err != nil {
@@ -343,7 +343,7 @@ func (r *rejoining) checkName(cluster peer) error {
 	}
 	for _, m := range cluster.members() {
 		if m.Name == r.Name {
-			return refuse(guardNameTaken, "this member cannot join the cluster of %v, because %v. Then repeat this command",
+			return refuse(ruleNameTaken, "this member cannot join the cluster of %v, because %v. Then repeat this command",
 				cluster, member.NameTaken(r.Name, m))
 		}
 	}

@@ -38,7 +38,7 @@ func refusalsBeside(own *Source, other peer) map[string]error {
 	all := map[string]error{}
 	_, all["rebuild beside it"] = (&facts{own: own, sources: []*Source{own}, peers: []peer{other}}).decide()
 	_, all["rejoin"] = admit(own, nil, []peer{other}, false)
-	own.record.Rival = other.peerInfo
+	own.record.Competitor = other.peerInfo
 	_, all["rebuild in quarantine"] = (&facts{own: own, sources: []*Source{own}}).decide()
 	return all
 }
@@ -64,7 +64,7 @@ func TestNoAdvicePrefersAnUnrelatedCluster(t *testing.T) {
 func TestOnlyForceGivesUpTheWritesOfASurvivor(t *testing.T) {
 	own := dir(1, "11", func(s *Source) { s.contents = realContents })
 	wiped := []peer{anew(wipedContents)}
-	if _, err := admit(own, nil, wiped, false); guardOf(err) != guardUnrelated {
+	if _, err := admit(own, nil, wiped, false); ruleOf(err) != ruleUnrelated {
 		t.Errorf("without --force: got %v", err)
 	}
 	if a, err := admit(own, nil, wiped, true); err != nil || a.loss == "" {
@@ -115,10 +115,10 @@ func TestOnlyWritesAfterTheRebuildNeedForce(t *testing.T) {
 	for name, c := range map[string]struct {
 		last   *requestpb.InternalRaftRequest
 		unixMs int64
-		guard  Guard
+		rule   Rule
 	}{
 		"write before": {put, rebuilt - 1, ""},
-		"write after":  {put, rebuilt + 1, guardLostWrites},
+		"write after":  {put, rebuilt + 1, ruleLostWrites},
 		"expiry after": {expiry, rebuilt + 1, ""},
 	} {
 		for way, cluster := range map[string]peer{
@@ -128,7 +128,7 @@ func TestOnlyWritesAfterTheRebuildNeedForce(t *testing.T) {
 			own := dir(1, "11111")
 			own.log = slices.Concat(own.log[:1], stamped(2, 1000, put), stamped(4, c.unixMs, c.last))
 			a, err := admit(own, nil, []peer{cluster}, false)
-			if guardOf(err) != c.guard || a.loss == "" {
+			if ruleOf(err) != c.rule || a.loss == "" {
 				t.Errorf("%s, %s: got %q, %v", name, way, a.loss, err)
 			}
 		}
@@ -139,16 +139,16 @@ func TestAdmitComparesKeptFiles(t *testing.T) {
 	undone := []peer{successor(oldOrigin, &coorddpb.Rebuild{Index: 2, Term: 1, GivenUp: []uint64{newOrigin}})}
 	stranger := func(s *Source) { s.Origin, s.cluster = 5, 5 }
 	for name, c := range map[string]struct {
-		kept  *Source
-		guard Guard
+		kept *Source
+		rule Rule
 	}{
 		"equal":           {dir(2, "11"), ""},
 		"behind":          {dir(2, "1"), ""},
-		"ahead":           {dir(2, "111"), guardLostWrites},
+		"ahead":           {dir(2, "111"), ruleLostWrites},
 		"another cluster": {dir(2, "111", stranger), ""},
 	} {
 		_, err := admit(dir(1, "1", foreign), []*Source{c.kept}, undone, false)
-		if guardOf(err) != c.guard || err != nil && !strings.Contains(err.Error(), "coordd rebuild --use m2") {
+		if ruleOf(err) != c.rule || err != nil && !strings.Contains(err.Error(), "coordd rebuild --use m2") {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -160,13 +160,13 @@ func TestUnusedRebuildJoinsItsSibling(t *testing.T) {
 	for name, c := range map[string]struct {
 		index, term uint64
 		written     bool
-		guard       Guard
+		rule        Rule
 	}{
 		"from older data":   {4, 2, false, ""},
-		"has taken a write": {4, 2, true, guardUnrelated},
-		"from newer data":   {6, 2, false, guardUnrelated},
+		"has taken a write": {4, 2, true, ruleUnrelated},
+		"from newer data":   {6, 2, false, ruleUnrelated},
 		"from an old term":  {6, 1, false, ""},
-		"from a later term": {4, 3, false, guardUnrelated},
+		"from a later term": {4, 3, false, ruleUnrelated},
 	} {
 		own := dir(1, "111", foreign)
 		own.record.Predecessor = &peerpb.Predecessor{Origin: oldOrigin, Rebuild: &coorddpb.Rebuild{Index: c.index, Term: c.term}}
@@ -175,7 +175,7 @@ func TestUnusedRebuildJoinsItsSibling(t *testing.T) {
 			own.log[2].Data = nil
 		}
 		_, err := admit(own, nil, second, false)
-		if guardOf(err) != c.guard || c.written && strings.Contains(err.Error(), adviseReplacing) {
+		if ruleOf(err) != c.rule || c.written && strings.Contains(err.Error(), adviseReplacing) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

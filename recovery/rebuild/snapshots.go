@@ -90,7 +90,7 @@ func (r *rebuilding) addSnapshots(ctx context.Context, folders []string) (err er
 		added = append(added, s)
 	}
 	r.moveArchiveBehind(added)
-	r.witnesses = r.witnessesIn(found)
+	r.proofs = r.proofsIn(found)
 	r.obsolete = found.replaced
 	r.plan.PassedOver = PassedOver{
 		Neighbours: pathsOf(found.neighbours),

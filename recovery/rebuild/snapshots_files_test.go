@@ -95,7 +95,7 @@ func TestSnapshotsAreListedByRevision(t *testing.T) {
 	}
 	_, err := choose(all)
 	listed := regexp.MustCompile(`(?s)revision 1,.*revision 2,.*revision 3,`)
-	if guardOf(err) != guardUndecided || !listed.MatchString(err.Error()) {
+	if ruleOf(err) != ruleUndecided || !listed.MatchString(err.Error()) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -105,15 +105,15 @@ func TestSnapshotFromAnotherAddressNeedsAChoice(t *testing.T) {
 	backups := t.TempDir()
 	d, _ := stoppedMember(t)
 	saved := saveAs(t, d, backups, 2030, "m1")
-	for name, witnesses := range map[string]int{"m1": 1, "drill": 0} {
+	for name, proofs := range map[string]int{"m1": 1, "drill": 0} {
 		m := machineAt(datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}, nil)
 		m.Name, m.PeerURLs = name, []string{"http://replacement:2380"}
 		// A snapshot without the name must not make an order spent.
-		if found := must.Get(m.Backups(t.Context(), Options{BackupDir: backups}))(t); len(found) != witnesses {
+		if found := must.Get(m.Backups(t.Context(), Options{BackupDir: backups}))(t); len(found) != proofs {
 			t.Errorf("%s has the backups %v", name, found)
 		}
 		_, err := Rebuild(t.Context(), m, Options{BackupDir: backups})
-		if guardOf(err) != guardNoData || !strings.Contains(err.Error(), "--use "+saved) {
+		if ruleOf(err) != ruleNoData || !strings.Contains(err.Error(), "--use "+saved) {
 			t.Errorf("%s: got %v", name, err)
 		}
 		plan := must.Get(Rebuild(t.Context(), m, Options{BackupDir: backups, Use: "snapshot", DryRun: true}))(t)
@@ -153,7 +153,7 @@ func TestTwoRebuildsBeforeTheLossOfAllDisks(t *testing.T) {
 	for _, o.Use = range []string{"", "snapshot"} {
 		_, err := Rebuild(t.Context(), machineIn(wiped, 2027), o)
 		for _, path := range saved {
-			if guardOf(err) != guardUndecided || !strings.Contains(err.Error(), "--use "+path) {
+			if ruleOf(err) != ruleUndecided || !strings.Contains(err.Error(), "--use "+path) {
 				t.Fatalf("--use %q does not offer %s: %v", o.Use, path, err)
 			}
 		}

@@ -110,7 +110,7 @@ func TestDamagedSnapshotOffersThePreviousOne(t *testing.T) {
 	m := Machine{Name: "m1", PeerURLs: []string{"http://one:2380"}}
 	found := m.sortOut(files, nil, nil).own
 	damaged(found[0])
-	if _, err := choose(found); guardOf(err) != guardUnusable || !strings.Contains(err.Error(), "--use b\n") {
+	if _, err := choose(found); ruleOf(err) != ruleUnusable || !strings.Contains(err.Error(), "--use b\n") {
 		t.Errorf("got %v", err)
 	}
 }

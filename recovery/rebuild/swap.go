@@ -133,7 +133,7 @@ func (s *swap) locked(f func() error) error {
 	return s.owner.act(func() error {
 		lock, err := s.dir.FS.Lock(filepath.Join(s.staged.Root, layout.Lock))
 		if errors.Is(err, vfs.ErrLocked) {
-			return refuse(guardRunning, "another command is replacing the files in %s: wait until it has ended", s.dir.Root)
+			return refuse(ruleRunning, "another command is replacing the files in %s: wait until it has ended", s.dir.Root)
 		}
 		if err != nil {
 			return s.advise(err)
@@ -147,7 +147,7 @@ func (s *swap) locked(f func() error) error {
 }
 
 func (s *swap) changedMeanwhile() error {
-	return refuse(guardRunning, "another process has changed %s meanwhile: repeat the command", s.dir.Root)
+	return refuse(ruleRunning, "another process has changed %s meanwhile: repeat the command", s.dir.Root)
 }
 
 // run calls build for the new files, and puts them in the place of the old ones.

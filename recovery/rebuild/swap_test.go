@@ -246,7 +246,7 @@ func TestTwoCommandsOnOneMachine(t *testing.T) {
 		_, err := Rebuild(t.Context(), machineAt(d, nil), Options{Force: true})
 		return err
 	}})
-	if guardOf(err) != guardRunning || putEmbedded(t, d) != 2 {
+	if ruleOf(err) != ruleRunning || putEmbedded(t, d) != 2 {
 		t.Errorf("got %v", err)
 	}
 }
@@ -281,7 +281,7 @@ func TestRepeatedCommandWithInvalidUTF8(t *testing.T) {
 		putEmbedded(t, d)
 		must.Get(Rebuild(t.Context(), machineAt(d, nil), o))(t)
 		putEmbedded(t, d)
-		if _, err := Rebuild(t.Context(), machineAt(d, nil), o); guardOf(err) != guardRebuilt {
+		if _, err := Rebuild(t.Context(), machineAt(d, nil), o); ruleOf(err) != ruleRebuilt {
 			t.Errorf("got %v", err)
 		}
 	})

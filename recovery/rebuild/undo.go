@@ -51,7 +51,7 @@ func (r *rebuilding) addUndone(ctx context.Context) error {
 	if len(others) > 0 {
 		text += ".\nIts other kept files are:" + string(listChoices(others, slices.Concat(r.sources, others)))
 	}
-	return &Refusal{Guard: guardNoData, Text: text}
+	return &Refusal{Rule: ruleNoData, Text: text}
 }
 
 // undoReturnsTo reports whether an undo of the present cluster returns to an earlier one. That is the cluster which was

@@ -45,7 +45,7 @@ func TestUndo(t *testing.T) {
 		}
 	}
 	undo(Options{}, 4)
-	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Undo: true}); guardOf(err) != guardRebuilt {
+	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Undo: true}); ruleOf(err) != ruleRebuilt {
 		t.Fatalf("a script repeats the command: got %v", err)
 	}
 	// The dates in the names decide nothing.
@@ -65,7 +65,7 @@ func TestUndoBeforeTheFirstStart(t *testing.T) {
 
 func TestUndoWithoutKeptFiles(t *testing.T) {
 	d, _ := stoppedMember(t)
-	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Undo: true, Force: true}); guardOf(err) != guardNoData {
+	if _, err := Rebuild(t.Context(), machineAt(d, nil), Options{Undo: true, Force: true}); ruleOf(err) != ruleNoData {
 		t.Errorf("got %v", err)
 	}
 }
@@ -80,10 +80,10 @@ func TestRejoinAfterAnUndoComparesTheKeptFiles(t *testing.T) {
 	present := must.Get(readDirectory(t.Context(), d))(t)
 	closeAll(append(kept, present))
 	last := kept[0].findLastWrite()
-	for index, want := range map[uint64]Guard{last - 1: guardLostWrites, last: ""} {
+	for index, want := range map[uint64]Rule{last - 1: ruleLostWrites, last: ""} {
 		cluster := rebuiltFrom(kept[0], index)
 		cluster.Predecessor.Rebuild.GivenUp = []uint64{present.Origin}
-		if _, err := Rejoin(t.Context(), machineAt(d, cluster), RejoinOptions{DryRun: true}); guardOf(err) != want {
+		if _, err := Rejoin(t.Context(), machineAt(d, cluster), RejoinOptions{DryRun: true}); ruleOf(err) != want {
 			t.Errorf("from entry %d of %d: got %v", index, last, err)
 		}
 	}
@@ -107,7 +107,7 @@ func TestRejoinComparesTheFilesBehindAnUnusedResult(t *testing.T) {
 	kept := must.Get(m.readKept(t.Context()))(t)
 	closeAll(kept)
 	cluster := rebuiltFrom(kept[0], kept[0].findLastWrite()-1)
-	if _, err := Rejoin(t.Context(), machineAt(d, cluster), RejoinOptions{DryRun: true}); guardOf(err) != guardLostWrites {
+	if _, err := Rejoin(t.Context(), machineAt(d, cluster), RejoinOptions{DryRun: true}); ruleOf(err) != ruleLostWrites {
 		t.Errorf("got %v", err)
 	}
 

@@ -97,17 +97,17 @@ func decideRemoval(f removalFacts, s removalState) (rows int, why reason, next r
 		}
 		return f.step, proceeds, s
 	}
-	rival := f.rival()
-	if rival != proceeds && s.ceiling == 0 {
+	priorWork := f.priorWork()
+	if priorWork != proceeds && s.ceiling == 0 {
 		s.ceiling = min(2*f.used, f.crowded())
 	}
-	if rival != proceeds && f.used >= s.ceiling {
+	if priorWork != proceeds && f.used >= s.ceiling {
 		s.ceiling = -1
 	}
 	room := min(s.perCommit, stepsPerCommit*f.step) - f.Queued
 	switch {
-	case rival != proceeds && s.ceiling > 0 && !f.awaited:
-		return 0, rival, s
+	case priorWork != proceeds && s.ceiling > 0 && !f.awaited:
+		return 0, priorWork, s
 	case f.now.Before(s.until):
 		return 0, slowWAL, s
 	case f.Unchecked:
@@ -127,8 +127,8 @@ func endOfRest(begin, end time.Time) time.Time {
 	return end.Add(min(indexRest*end.Sub(begin), maxIndexRest))
 }
 
-// rival returns the work for which the removal is postponed until the live data have doubled or are crowded.
-func (f *removalFacts) rival() reason {
+// priorWork returns the work for which the removal is postponed until the live data have doubled or are crowded.
+func (f *removalFacts) priorWork() reason {
 	switch many := f.limits.ManyHeld; {
 	case f.Copied >= many: // each removal would be done twice, and the copy could fall behind the writes
 		return defragmenting

@@ -64,8 +64,8 @@ type ArchiveMember interface {
 	Now() time.Time
 	// TrustsClock reports whether there are several voters, and the clocks of most are that close to this one.
 	TrustsClock(ctx context.Context, within time.Duration) bool
-	// Retentions asks the voters for their [ArchivePolicy.Retention]. It omits those without an archive. unknown names the voters
-	// that have announced nothing.
+	// Retentions asks the voters for their [ArchivePolicy.Retention]. It omits those without an archive. unknown names the
+	// voters that have announced nothing.
 	Retentions(ctx context.Context) (known []time.Duration, unknown []string)
 }
 

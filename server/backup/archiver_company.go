@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// rivalReviews is the number of reviews for which a cluster that has started after its successor must run to become
-	// a rival without writes.
-	rivalReviews = 10
+	// competitorReviews is the number of reviews for which a cluster that has started after its successor must run to
+	// become a competitor without writes.
+	competitorReviews = 10
 	// awayReviews is the number of reviews without a check after which a member counts as newly started.
 	awayReviews = 3
 )
@@ -19,25 +19,25 @@ const (
 type company struct {
 	review  time.Duration
 	checked time.Time
-	due     map[uint64]time.Time // when the cluster becomes a rival of a successor
+	due     map[uint64]time.Time // when the cluster becomes a competitor of a successor
 }
 
-// rivals takes the result of each check. It returns the successors that have appeared while this cluster was running, or
-// beside which it has run for long.
-func (c *company) rivals(v archive.Verdict) (rivals []uint64) {
+// competitors takes the result of each check. It returns the successors that have appeared while this cluster was
+// running, or beside which it has run for long.
+func (c *company) competitors(v archive.Verdict) (competitors []uint64) {
 	if v.Window == nil {
 		return nil
 	}
 	now, due := time.Now(), map[uint64]time.Time{}
 	for _, successor := range v.Unopposed {
 		if due[successor] = c.due[successor]; c.checked.IsZero() || now.Sub(c.checked) > awayReviews*c.review {
-			due[successor] = now.Add(rivalReviews * c.review)
+			due[successor] = now.Add(competitorReviews * c.review)
 		}
 		if !now.Before(due[successor]) {
-			rivals = append(rivals, successor)
+			competitors = append(competitors, successor)
 		}
 	}
 	c.checked = now
 	c.due = due
-	return rivals
+	return competitors
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/coordd/coordd/archive"
 )
 
-func TestWhenAnIdleClusterBecomesARival(t *testing.T) {
+func TestWhenAnIdleClusterBecomesACompetitor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &company{review: time.Minute}
-		want := func(what string, pause time.Duration, successors []uint64, rivals ...uint64) {
+		want := func(what string, pause time.Duration, successors []uint64, competitors ...uint64) {
 			time.Sleep(pause)
-			if got := c.rivals(archive.Verdict{Window: new(archive.Window), Unopposed: successors}); !slices.Equal(got, rivals) {
-				t.Errorf("%s: got %v, want %v", what, got, rivals)
+			if got := c.competitors(archive.Verdict{Window: new(archive.Window), Unopposed: successors}); !slices.Equal(got, competitors) {
+				t.Errorf("%s: got %v, want %v", what, got, competitors)
 			}
 		}
 		for range 10 {

@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/mvcc/timeline"
 )
 
-// longArchivePause is the most that one pause between snapshots adds to their age. A cluster that writes has shorter pauses,
-// so the rest may be the error of a clock.
+// longArchivePause is the most that one pause between snapshots adds to their age. A cluster that writes has shorter
+// pauses, so the rest may be the error of a clock.
 const longArchivePause = 2 * snapshotAge
 
 // expiry is what one look for old objects knows.

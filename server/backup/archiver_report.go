@@ -52,7 +52,7 @@ func (a *Archiver) Report() *coorddpb.Archive {
 			SinceUnixMs: unixMs(v.since),
 			Encrypted:   v.encrypted,
 			PlainParts:  v.plain,
-			Others:      describeRivals(v.rivals),
+			Others:      describeCompetitors(v.competitors),
 		}
 		if !v.began.IsZero() {
 			r.Verdict.Checked = true
@@ -69,8 +69,8 @@ var kinships = map[archive.Kinship]coorddpb.ArchiveTimeline_Kinship{
 	archive.Ignored:     coorddpb.ArchiveTimeline_IGNORED,
 }
 
-func describeRivals(rivals []archive.Rival) (all []*coorddpb.ArchiveTimeline) {
-	for _, r := range rivals {
+func describeCompetitors(competitors []archive.Competitor) (all []*coorddpb.ArchiveTimeline) {
+	for _, r := range competitors {
 		all = append(all, &coorddpb.ArchiveTimeline{
 			Position:      r.End.String(),
 			ChangedUnixMs: unixMs(r.LastChange),

@@ -20,9 +20,9 @@ import (
 type verdict struct {
 	began time.Time // by the monotonic clock
 	// due is the time of the next check.
-	due     time.Time
-	problem error
-	rivals  []archive.Rival
+	due         time.Time
+	problem     error
+	competitors []archive.Competitor
 
 	since                                      time.Time
 	encrypted, plain, fork, shared, onDataDisk bool
@@ -71,7 +71,7 @@ func (a *Archiver) checkAsFollower(ctx context.Context, survey *archive.Survey, 
 	}
 	want.Origin, _ = a.Member.Origins() // release 0.4 names no position
 	v := survey.Check(ctx, want)
-	beside.rivals(v) // for the time when this member leads
+	beside.competitors(v) // for the time when this member leads
 	if v.Lost != nil && !errors.Is(v.Lost, archive.ErrDamaged) {
 		v.Problem = fmt.Errorf("%w, so this member and the leader may see different archives", v.Problem)
 	}
@@ -90,7 +90,7 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, beside *com
 	if v.Problem == nil && v.Window.End().Index > s.current().end.Index {
 		v.Fork, v.Problem = s.checkEnd(ctx, v.Window.End())
 	}
-	if err := cmp.Or(s.noteAlive(ctx, v.Successors, s.Archive.NoteAlive), s.noteAlive(ctx, beside.rivals(v), s.Archive.NoteRival), s.noteFork(ctx, v)); err != nil {
+	if err := cmp.Or(s.noteAlive(ctx, v.Successors, s.Archive.NoteAlive), s.noteAlive(ctx, beside.competitors(v), s.Archive.NoteCompetitor), s.noteFork(ctx, v)); err != nil {
 		v.Problem = errors.Join(v.Problem, err)
 	}
 	switch {
@@ -158,14 +158,14 @@ func (a *Archiver) wholeSince(w *archive.Window) time.Time {
 // conclude stores the result of a check. A bad one is repeated as soon as its number of requests allows.
 func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verdict) {
 	next := verdict{
-		began:      began,
-		due:        began.Add(a.Policy.Review),
-		problem:    v.Problem,
-		rivals:     v.Rivals,
-		plain:      v.Plain,
-		fork:       v.Fork,
-		shared:     v.Shared,
-		onDataDisk: a.Archive.SharesDisk(ctx, a.DataDir),
+		began:       began,
+		due:         began.Add(a.Policy.Review),
+		problem:     v.Problem,
+		competitors: v.Competitors,
+		plain:       v.Plain,
+		fork:        v.Fork,
+		shared:      v.Shared,
+		onDataDisk:  a.Archive.SharesDisk(ctx, a.DataDir),
 	}
 	if ctx.Err() != nil {
 		return

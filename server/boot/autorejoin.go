@@ -70,7 +70,7 @@ func (s *Storage) reopenOrAutoRejoin(ctx context.Context, cfg Config, p Plan) er
 		if damage == nil && begun { // somebody has repaired the files, or has mounted their volume
 			s.identify(&former)
 			damage = replacedFiles{fmt.Errorf("the files of member %v are intact again, but its cluster has begun to replace it", c.Old)}
-			if mayAutoRejoin(cfg, p, former, damage) != nil || !newApplicant(cfg, former, c, damage).added(ctx) {
+			if mayAutoRejoin(cfg, p, former, damage) != nil || !newReplacement(cfg, former, c, damage).added(ctx) {
 				return endAutoRejoin(cfg.Dir)
 			}
 			if err := s.closeFiles(); err != nil {
@@ -82,7 +82,7 @@ func (s *Storage) reopenOrAutoRejoin(ctx context.Context, cfg Config, p Plan) er
 		}
 		err := mayAutoRejoin(cfg, p, former, damage)
 		if err == nil {
-			c, err = newApplicant(cfg, former, c, damage).run(ctx)
+			c, err = newReplacement(cfg, former, c, damage).run(ctx)
 		}
 		if errors.Is(err, errDamagedBefore) {
 			damage = advice.WithoutRemedy(damage)

@@ -20,13 +20,13 @@ type Access struct {
 	Names []string
 }
 
-// Guard returns a handler that applies the rules, answers OPTIONS, and passes the permitted requests to next. Its
+// Wrap returns a handler that applies the rules, answers OPTIONS, and passes the permitted requests to next. Its
 // server must have [ListenerContext] as its BaseContext.
 //
 // monitoring has the health checks and metrics among the paths of next. They are served for all hosts and origins,
 // unless a page of another origin uses a client certificate.
-func (a Access) Guard(next http.Handler, monitoring *http.ServeMux) http.Handler {
-	return &guard{
+func (a Access) Wrap(next http.Handler, monitoring *http.ServeMux) http.Handler {
+	return &accessHandler{
 		hosts:      newHosts(a.Hosts, a.Names),
 		origins:    newOrigins(a.Origins),
 		next:       next,
@@ -34,8 +34,8 @@ func (a Access) Guard(next http.Handler, monitoring *http.ServeMux) http.Handler
 	}
 }
 
-// guard is the handler of [Access.Guard].
-type guard struct {
+// accessHandler is the handler of [Access.Wrap].
+type accessHandler struct {
 	hosts      hosts
 	origins    origins
 	next       http.Handler
@@ -43,7 +43,7 @@ type guard struct {
 }
 
 // ServeHTTP implements http.Handler.
-func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (g *accessHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.origins.setHeaders(w.Header(), r)
 	foreign := g.origins.isForeign(r)
 	switch {
@@ -63,7 +63,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // refuse writes an error, unless the request is for a health check or for metrics.
-func (g *guard) refuse(w http.ResponseWriter, r *http.Request, code int, text string) {
+func (g *accessHandler) refuse(w http.ResponseWriter, r *http.Request, code int, text string) {
 	// The mux also finds a pattern for /v1/kv/../../health, which is a key.
 	if _, pattern := g.monitoring.Handler(r); pattern != "" && path.Clean(r.URL.Path) == r.URL.Path {
 		g.monitoring.ServeHTTP(w, r)

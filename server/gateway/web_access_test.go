@@ -32,7 +32,7 @@ func serve(a Access, r *http.Request) *httptest.ResponseRecorder {
 	monitoring := http.NewServeMux()
 	monitoring.Handle("/health", served)
 	w := httptest.NewRecorder()
-	a.Guard(served, monitoring).ServeHTTP(w, r)
+	a.Wrap(served, monitoring).ServeHTTP(w, r)
 	return w
 }
 

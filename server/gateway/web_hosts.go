@@ -16,7 +16,7 @@ import (
 // listenerKey is the context key for the address of the listener that has accepted a request.
 type listenerKey struct{}
 
-// ListenerContext returns a context that tells [Access.Guard] on which listener the requests arrive.
+// ListenerContext returns a context that tells [Access.Wrap] on which listener the requests arrive.
 func ListenerContext(ctx context.Context, ln net.Listener) context.Context {
 	return context.WithValue(ctx, listenerKey{}, ln.Addr())
 }

@@ -1,7 +1,7 @@
 package health
 
-// This part, the files catchup*.go, follows members that lack much of the leader's data, for the logs and the reports. It only
-// observes: Raft decides what a member gets. Package doctor draws the conclusions.
+// This part, the files catchup*.go, follows members that lack much of the leader's data, for the logs and the reports.
+// It only observes: Raft decides what a member gets. Package doctor draws the conclusions.
 //
 // # Terms
 //

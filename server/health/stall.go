@@ -1,9 +1,10 @@
 package health
 
-// This part, the files stall*.go, detects disks that hang, and decides whether the clients of their member should move to another one.
+// This part, the files stall*.go, detects disks that hang, and decides whether the clients of their member should move
+// to another one.
 //
-// A [WatchedDisk] knows the operations that are running on it. It hangs while one of them has been running for longer than
-// its limit. Time is counted in looks of the [DiskWatchdog], so a process that was paused does not blame its disk.
+// A [WatchedDisk] knows the operations that are running on it. It hangs while one of them has been running for longer
+// than its limit. Time is counted in looks of the [DiskWatchdog], so a process that was paused does not blame its disk.
 //
 // The member is relieved while a disk hangs and another member serves. Otherwise it keeps its clients: a slow
 // answer is better than none.

@@ -128,7 +128,7 @@ func (a *API) Handler() http.Handler {
 	if a.cfg.Pprof {
 		gateway.RegisterProfiles(mux)
 	}
-	return a.cfg.Access.Guard(withPatroni(a.withGateway(mux), a.cfg.Node.Alarmed), a.monitoring())
+	return a.cfg.Access.Wrap(withPatroni(a.withGateway(mux), a.cfg.Node.Alarmed), a.monitoring())
 }
 
 // toConsole sends a browser to the console. Other clients get the 404 of etcd, which probes may expect.
@@ -184,7 +184,7 @@ func splitAPI(gw, next http.Handler) http.Handler {
 // MetricsHandler returns a handler for /metrics, /health, /livez and /readyz.
 func (a *API) MetricsHandler() http.Handler {
 	mux := a.monitoring()
-	return a.cfg.Access.Guard(mux, mux)
+	return a.cfg.Access.Wrap(mux, mux)
 }
 
 // monitoring returns a new mux with the paths of MetricsHandler.

@@ -55,13 +55,13 @@ func (a *Waiting) Handler() http.Handler {
 		gateway.RefuseRequest(w, r, status.Error(codes.Unavailable, a.reason()))
 	})
 	noAlarm := func(rpcpb.AlarmType) bool { return false }
-	return a.api.cfg.Access.Guard(withPatroni(splitAPI(refuse, mux), noAlarm), a.monitoring())
+	return a.api.cfg.Access.Wrap(withPatroni(splitAPI(refuse, mux), noAlarm), a.monitoring())
 }
 
 // MetricsHandler returns the handler for listeners of --listen-metrics-urls.
 func (a *Waiting) MetricsHandler() http.Handler {
 	mux := a.monitoring()
-	return a.api.cfg.Access.Guard(mux, mux)
+	return a.api.cfg.Access.Wrap(mux, mux)
 }
 
 // monitoring returns a new mux with the paths of MetricsHandler. Each check of /livez succeeds, and each of

@@ -1,8 +1,8 @@
 package integrity
 
-// This part, the files repair*.go, repairs a member's corrupt data file by replacing it with that of another member. Raft sends no
-// snapshot to such a member, because its log is right. So its [Repairer] asks the [RepairSource] of another member for the
-// data file.
+// This part, the files repair*.go, repairs a member's corrupt data file by replacing it with that of another member.
+// Raft sends no snapshot to such a member, because its log is right. So its [Repairer] asks the [RepairSource] of
+// another member for the data file.
 //
 // # Which copy is right
 //

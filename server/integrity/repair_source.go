@@ -19,8 +19,8 @@ import (
 // catchUpTime is how long a Source waits for the entries that the asking member has applied.
 const catchUpTime = 5 * time.Second
 
-// RepairSource sends the data file of this member to members whose data are wrong: to one voter and one learner at a time,
-// so that no voter waits for a far replica.
+// RepairSource sends the data file of this member to members whose data are wrong: to one voter and one learner at a
+// time, so that no voter waits for a far replica.
 type RepairSource struct {
 	Data     *applyloop.State
 	IsLeader func() bool

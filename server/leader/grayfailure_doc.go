@@ -1,7 +1,7 @@
 package leader
 
-// This part, the files grayfailure*.go, detects gray failures, such as slow voters and faulty links, and moves the leadership to a
-// healthier voter. Safety depends on nothing here: a wrong guess costs one change of the leader.
+// This part, the files grayfailure*.go, detects gray failures, such as slow voters and faulty links, and moves the
+// leadership to a healthier voter. Safety depends on nothing here: a wrong guess costs one change of the leader.
 //
 // # Terms
 //

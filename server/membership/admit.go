@@ -21,8 +21,8 @@ var (
 	ErrNotAnnounced = errors.New("it was not announced")
 )
 
-// Applicant is a member without data that asks to be added.
-type Applicant struct {
+// Joiner is a member without data that asks to be added.
+type Joiner struct {
 	ID uint64
 	// Name must be free, see the package comment. It is not checked if it is empty.
 	Name     string
@@ -43,7 +43,7 @@ type Applicant struct {
 // replica and a voter never take each other's place.
 //
 // If Admit is interrupted, the new member calls it again, with the same id.
-func (c *Changes) Admit(ctx context.Context, a Applicant) ([]*rpcpb.Member, error) {
+func (c *Changes) Admit(ctx context.Context, a Joiner) ([]*rpcpb.Member, error) {
 	id, replica := a.ID, a.Replica
 	if replica && c.State().Level() < member.ReadReplicasLevel { // before a lost member is removed
 		return nil, errs.ErrReplicasUnsupported

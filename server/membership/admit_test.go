@@ -38,17 +38,17 @@ func TestRefusedAdmissions(t *testing.T) {
 	at := func(id member.ID) []string { return []string{"http://" + id.String() + ":2380"} }
 	type request func(c *Changes) ([]*rpcpb.Member, error)
 	admit := func(id uint64, place member.ID) request {
-		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Admit(ctx, Applicant{ID: id, PeerURLs: at(place)}) }
+		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Admit(ctx, Joiner{ID: id, PeerURLs: at(place)}) }
 	}
 	readmit := func(old, id uint64, place member.ID) request {
 		return func(c *Changes) ([]*rpcpb.Member, error) { return c.Readmit(ctx, old, id, at(place)) }
 	}
 	admitReplica := func(c *Changes) ([]*rpcpb.Member, error) {
-		return c.Admit(ctx, Applicant{ID: 9, PeerURLs: at(3), Replica: true})
+		return c.Admit(ctx, Joiner{ID: 9, PeerURLs: at(3), Replica: true})
 	}
 	stranger := func(place member.ID) request {
 		return func(c *Changes) ([]*rpcpb.Member, error) {
-			return c.Admit(ctx, Applicant{ID: 9, PeerURLs: at(place), NeedsPlace: true})
+			return c.Admit(ctx, Joiner{ID: 9, PeerURLs: at(place), NeedsPlace: true})
 		}
 	}
 	addReplica := func(c *Changes) ([]*rpcpb.Member, error) {
@@ -119,7 +119,7 @@ func (leads) Depose(context.Context, uint64) {}
 func TestInterruptedAdmissionKeepsPlace(t *testing.T) {
 	for step := uint64(1); step <= 3; step++ {
 		m, peers := newMembership(t)
-		a := Applicant{ID: 9, PeerURLs: []string{"http://3:2380"}, NeedsPlace: true}
+		a := Joiner{ID: 9, PeerURLs: []string{"http://3:2380"}, NeedsPlace: true}
 		must.Get(peers.set.ApplyChange(member.NewUpdate(member.Request{}, 3, a.PeerURLs)))(t)
 		c := NewChanges(m, ChangeOptions{
 			Replicated: interrupted{peers.set, peers.set.Changes() + step},
@@ -146,19 +146,19 @@ func TestNamesAndRolesOfNewMembers(t *testing.T) {
 	at := func(host string) []string { return []string{"http://" + host + ":2380"} }
 	for name, c := range map[string]struct {
 		names      string // of the members 1 to 3
-		applicants []Applicant
+		applicants []Joiner
 		refused    bool // the last applicant
 	}{
-		"name of a silent member":    {"a b c", []Applicant{{Name: "c", PeerURLs: at("x")}}, true},
-		"name of a running member":   {"a b c", []Applicant{{Name: "a", PeerURLs: at("x"), Replica: true}}, true},
-		"address of another member":  {"a b c", []Applicant{{Name: "b", PeerURLs: at("3")}}, true},
-		"two at once":                {"a b c", []Applicant{{Name: "d", PeerURLs: at("x")}, {Name: "d", PeerURLs: at("y")}}, true},
-		"wiped before its start":     {"a b c", []Applicant{{Name: "d", PeerURLs: at("x")}, {Name: "d", PeerURLs: at("x")}}, false},
-		"own address":                {"a b c", []Applicant{{Name: "c", PeerURLs: at("3")}}, false},
-		"duplicate at its address":   {"a a a", []Applicant{{Name: "a", PeerURLs: at("3")}}, false},
-		"default":                    {"a b default", []Applicant{{Name: "default", PeerURLs: at("x")}}, false},
-		"release that sends no name": {"a b c", []Applicant{{PeerURLs: at("x")}, {PeerURLs: at("y")}}, false},
-		"replica for a learner":      {"a b c", []Applicant{{Name: "r", PeerURLs: at("learner"), Replica: true, NeedsPlace: true}}, false},
+		"name of a silent member":    {"a b c", []Joiner{{Name: "c", PeerURLs: at("x")}}, true},
+		"name of a running member":   {"a b c", []Joiner{{Name: "a", PeerURLs: at("x"), Replica: true}}, true},
+		"address of another member":  {"a b c", []Joiner{{Name: "b", PeerURLs: at("3")}}, true},
+		"two at once":                {"a b c", []Joiner{{Name: "d", PeerURLs: at("x")}, {Name: "d", PeerURLs: at("y")}}, true},
+		"wiped before its start":     {"a b c", []Joiner{{Name: "d", PeerURLs: at("x")}, {Name: "d", PeerURLs: at("x")}}, false},
+		"own address":                {"a b c", []Joiner{{Name: "c", PeerURLs: at("3")}}, false},
+		"duplicate at its address":   {"a a a", []Joiner{{Name: "a", PeerURLs: at("3")}}, false},
+		"default":                    {"a b default", []Joiner{{Name: "default", PeerURLs: at("x")}}, false},
+		"release that sends no name": {"a b c", []Joiner{{PeerURLs: at("x")}, {PeerURLs: at("y")}}, false},
+		"replica for a learner":      {"a b c", []Joiner{{Name: "r", PeerURLs: at("learner"), Replica: true, NeedsPlace: true}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, peers := newMembership(t)
@@ -168,7 +168,7 @@ func TestNamesAndRolesOfNewMembers(t *testing.T) {
 				must.Get(peers.set.ApplyChange(member.NewUpdate(member.Request{}, id, at(id.String()))))(t)
 				must.OK(t, peers.set.SetAttributes(id, name, nil))
 			}
-			var a Applicant
+			var a Joiner
 			changes := NewChanges(m, ChangeOptions{
 				Replicated: interrupted{set: peers.set},
 				Leader:     leads{self: true},

@@ -2,9 +2,9 @@ package request
 
 // This file makes local reads linearizable, with Raft's ReadIndex requests.
 //
-// A reader calls [ReadIndexer.Wait], and then reads the published state of its member. Readers wait in rounds. In a round,
-// the member asks the leader for its commit index, and waits until it has applied that index. So many readers cost one
-// exchange with the leader. Serializable reads do not use this package.
+// A reader calls [ReadIndexer.Wait], and then reads the published state of its member. Readers wait in rounds. In a
+// round, the member asks the leader for its commit index, and waits until it has applied that index. So many readers
+// cost one exchange with the leader. Serializable reads do not use this package.
 //
 // # Invariants
 //
@@ -14,8 +14,8 @@ package request
 //
 // # Goroutines and locks
 //
-// One goroutine runs the rounds in [ReadIndexer.Run]. Raft's drive loop calls [ReadIndexer.Answer], and any goroutine may call
-// the other methods. One mutex guards the round that new readers join. Nothing blocks while it is held.
+// One goroutine runs the rounds in [ReadIndexer.Run]. Raft's drive loop calls [ReadIndexer.Answer], and any goroutine
+// may call the other methods. One mutex guards the round that new readers join. Nothing blocks while it is held.
 
 import (
 	"context"

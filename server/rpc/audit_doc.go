@@ -1,7 +1,8 @@
 package rpc
 
-// This part, the files audit*.go, writes the audit log, which records who did what. It has one line in JSON for each call, with the user,
-// the address, the method, the keys, and the revision of the store. It never contains values, passwords or tokens.
+// This part, the files audit*.go, writes the audit log, which records who did what. It has one line in JSON for each
+// call, with the user, the address, the method, the keys, and the revision of the store. It never contains values,
+// passwords or tokens.
 //
 // A line looks like this, without the line break:
 //

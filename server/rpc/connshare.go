@@ -18,8 +18,8 @@ package rpc
 // # Closing a connection
 //
 // A call may be on its way when its connection is chosen, and its caller could not tell whether it has run. So a chosen
-// connection first is [SharedConn.Leaving], and still serves calls. Its [Farewell] asks the client to close it, which gRPC
-// clients do as soon as their calls have ended. The table itself closes it only after [notice] without a call.
+// connection first is [SharedConn.Leaving], and still serves calls. Its [Farewell] asks the client to close it, which
+// gRPC clients do as soon as their calls have ended. The table itself closes it only after [notice] without a call.
 //
 // HTTP/1 has no farewell, so its server can only announce the end in a response. A request that crosses the end of such
 // a connection fails, but it has not run.
@@ -59,7 +59,8 @@ const (
 	closing    = math.MinInt32 / 2      // Conn.calls of a connection that the table closes
 )
 
-// ConnTable has the connections of all clients. It is the tracker for [transport.WithTracker]. Any goroutine may use it.
+// ConnTable has the connections of all clients. It is the tracker for [transport.WithTracker]. Any goroutine may use
+// it.
 type ConnTable struct {
 	room, files int
 	lg          *zap.Logger

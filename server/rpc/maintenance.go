@@ -33,8 +33,8 @@ type Operations interface {
 // it.
 type Snapshots interface {
 	Snapshot(ctx context.Context) (*backend.Snapshot, error)
-	// GuardedSnapshot is like Snapshot, but the snapshot fails if its data differ from their checksum.
-	GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error)
+	// SelfCheckingSnapshot is like Snapshot, but the snapshot fails if its data differ from their checksum.
+	SelfCheckingSnapshot(ctx context.Context) (*backend.Snapshot, error)
 }
 
 // MaintenanceService is the Maintenance service of the API. Any goroutine may call its methods,

@@ -151,7 +151,7 @@ func (n *testMember) LeasedKeys() iter.Seq2[int64, string]          { return map
 func (n *testMember) LeaseGeneration(int64) uint64                  { return 0 }
 func (n *testMember) AddToReports(func(*coorddpb.MemberReport))     {}
 
-func (n *testMember) GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
+func (n *testMember) SelfCheckingSnapshot(ctx context.Context) (*backend.Snapshot, error) {
 	return n.Snapshot(ctx)
 }
 

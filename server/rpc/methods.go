@@ -1,7 +1,7 @@
 package rpc
 
-// This part, the files methods*.go, has one row for each gRPC method of a member: who may call it, in which states the member answers
-// it, and how it is limited and audited. Package rpc reads a row once, when it registers the method.
+// This part, the files methods*.go, has one row for each gRPC method of a member: who may call it, in which states the
+// member answers it, and how it is limited and audited. Package rpc reads a row once, when it registers the method.
 
 import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"

@@ -91,7 +91,7 @@ func (s *MaintenanceService) openSnapshot(ctx context.Context) (*backend.Snapsho
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
 		return s.node.Snapshot(ctx)
 	}
-	return s.node.GuardedSnapshot(ctx)
+	return s.node.SelfCheckingSnapshot(ctx)
 }
 
 // snapshotError returns err, with the code DataLoss if it is about damaged data.

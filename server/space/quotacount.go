@@ -14,7 +14,8 @@ package space
 //
 // # Goroutines and locks
 //
-// One goroutine runs [QuotaCounter.Run], beside the apply loop. Any goroutine may call [QuotaCounter.Await]. There is no lock.
+// One goroutine runs [QuotaCounter.Run], beside the apply loop. Any goroutine may call [QuotaCounter.Await]. There is
+// no lock.
 
 import (
 	"context"

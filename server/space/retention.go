@@ -1,6 +1,7 @@
 package space
 
-// This part, the files retention*.go, implements auto-compaction, so that the history of a cluster does not grow without limit.
+// This part, the files retention*.go, implements auto-compaction, so that the history of a cluster does not grow
+// without limit.
 //
 // A [Retention] keeps the history of a period, or a number of revisions. Every member runs [AutoCompact], but
 // only the leader compacts. With a period, all members record which revision they had at which time.

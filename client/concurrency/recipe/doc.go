@@ -37,7 +37,7 @@
 // The line only saves work: any worker may claim any free job. Workers that have no idle key watch the jobs
 // themselves. That applies to those whose key a quota or a permission prevents.
 //
-// The first workers may be dead or hang. So each idle worker also looks for jobs at random times. Such a patrol happens
+// The first workers may be dead or hang. So each idle worker also looks for jobs at random times. Such a poll happens
 // about once a second in the whole line. If it finds a job, it also removes the first workers from the line.
 //
 // # Errors

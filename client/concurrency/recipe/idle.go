@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	// patrolInterval is the mean time between two patrols of one queue, while it has few idle workers.
-	patrolInterval = time.Second
-	// longestPatrolInterval limits the mean time between two patrols of one worker, since all others may be dead.
-	longestPatrolInterval = 10 * time.Second
+	// pollInterval is the mean time between two polls of one queue, while it has few idle workers.
+	pollInterval = time.Second
+	// longestPollInterval limits the mean time between two polls of one worker, since all others may be dead.
+	longestPollInterval = 10 * time.Second
 	// retryInterval is the mean time after which a worker tries again to write an idle key that was refused.
 	retryInterval = time.Minute
-	// mostWoken is the number of idle workers that a patrol wakes when it finds a job.
+	// mostWoken is the number of idle workers that a poll wakes when it finds a job.
 	mostWoken = 8
 	// backlogWoken is the number of idle workers that a worker wakes when it finds a backlog. Each of them does the
 	// same, so their number grows exponentially.
 	backlogWoken = 2
 )
 
-// errPatrol ends the wait of an idle worker whose patrol is due.
-var errPatrol = errors.New("recipe: a patrol is due")
+// errPoll ends the wait of an idle worker whose poll is due.
+var errPoll = errors.New("recipe: a patrol is due")
 
 // line is what a worker knows of the idle workers at one revision.
 type line struct {
@@ -126,8 +126,8 @@ func (w *worker) leave(l line, n int) []client.Op {
 	return ops
 }
 
-// rest waits until the worker should look for jobs again, and reports whether that is a patrol. No job was free in v.
-func (w *worker) rest(ctx context.Context, v view) (patrol bool, err error) {
+// rest waits until the worker should look for jobs again, and reports whether that is a poll. No job was free in v.
+func (w *worker) rest(ctx context.Context, v view) (poll bool, err error) {
 	l, lineRev := v.line, v.rev
 	dissolved := w.joinedAt != 0 && l.length == 0
 	if dissolved {
@@ -139,20 +139,20 @@ func (w *worker) rest(ctx context.Context, v view) (patrol bool, err error) {
 	}
 	interval := retryInterval
 	if l.joined {
-		interval = min(time.Duration(l.length)*patrolInterval, longestPatrolInterval)
+		interval = min(time.Duration(l.length)*pollInterval, longestPollInterval)
 	}
 	waits := []func(context.Context) error{func(ctx context.Context) error {
 		if err := clock.Sleep(ctx, rand.N(2*interval)); err != nil {
 			return err
 		}
-		return errPatrol
+		return errPoll
 	}}
 	if l.ahead == nil {
 		waits = append(waits, func(ctx context.Context) error { return w.waitFree(ctx, v.rev) })
 	} else {
 		waits = append(waits, deletion(w.q.c, string(l.ahead.Key), lineRev), deletion(w.q.c, w.idleKey, lineRev))
 	}
-	if err = waitAny(ctx, waits...); errors.Is(err, errPatrol) {
+	if err = waitAny(ctx, waits...); errors.Is(err, errPoll) {
 		return true, nil
 	}
 	return false, err

@@ -50,21 +50,21 @@ type view struct {
 
 // take claims one of the oldest free jobs. If there is none, it waits.
 func (w *worker) take(ctx context.Context) (*Job, error) {
-	patrol := false
+	poll := false
 	for n := 0; ; n++ {
-		v, err := w.look(ctx, patrol)
+		v, err := w.look(ctx, poll)
 		if err != nil {
 			return nil, err
 		}
 		if len(v.free) == 0 {
-			if patrol, err = w.rest(ctx, v); err != nil {
+			if poll, err = w.rest(ctx, v); err != nil {
 				return nil, err
 			}
 			n = 0
 			continue
 		}
 		woken := min(backlogWoken, (len(v.free)-1)/backlogWoken)
-		if patrol && v.line.ahead != nil { // the workers at the front have missed the job, so they may be dead
+		if poll && v.line.ahead != nil { // the workers at the front have missed the job, so they may be dead
 			woken = mostWoken
 		}
 		job, err := w.claim(ctx, v.candidates(), w.leave(v.line, woken))
@@ -74,7 +74,7 @@ func (w *worker) take(ctx context.Context) (*Job, error) {
 		if job != nil || err != nil {
 			return job, err
 		}
-		patrol = false
+		poll = false
 		if err := retries.Wait(ctx, n); err != nil { // other workers were faster
 			return nil, err
 		}
@@ -94,8 +94,8 @@ func (v view) candidates() []string {
 // It reads all claims if there are more older jobs than older claims.
 //
 // If somebody deletes a claimed job, those numbers can be equal although an older job is free. That ends with the
-// claim, and a patrol does not rely on the numbers.
-func (w *worker) look(ctx context.Context, patrol bool) (view, error) {
+// claim, and a poll does not rely on the numbers.
+func (w *worker) look(ctx context.Context, poll bool) (view, error) {
 	q := w.q
 	from, claimsRead := "", int64(claimPage) // from is the lowest id to read
 	for {
@@ -114,7 +114,7 @@ func (w *worker) look(ctx context.Context, patrol bool) (view, error) {
 		allJobs, allClaims := r.Responses[0].GetResponseRange().Count, r.Responses[1].GetResponseRange().Count
 		jobs, claims := r.Responses[2].GetResponseRange(), r.Responses[3].GetResponseRange()
 		switch {
-		case claims.More && from == "" && claimsRead == claimPage && !patrol:
+		case claims.More && from == "" && claimsRead == claimPage && !poll:
 			from = string(claims.Kvs[len(claims.Kvs)-1].Key[len(q.claims):])
 			claimsRead = 2 * claimPage
 		case claims.More:

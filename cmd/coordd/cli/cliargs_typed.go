@@ -1,7 +1,7 @@
 package cli
 
-// This part, the files cliargs*.go, reads flags and arguments as people type them: numbers, paths, lists, times and ids. Its errors say
-// how to correct the command line.
+// This part, the files cliargs*.go, reads flags and arguments as people type them: numbers, paths, lists, times and
+// ids. Its errors say how to correct the command line.
 
 import (
 	"fmt"

@@ -94,7 +94,8 @@ func WriteErrorTersely(w io.Writer, err error) {
 	fmt.Fprintln(w, "Error:", text) // there is no other place to report an error
 }
 
-// WriteError writes a line with the text of an error between two others, followed by lines with advice. All are printable.
+// WriteError writes a line with the text of an error between two others, followed by lines with advice. All are
+// printable.
 func WriteError(w io.Writer, before string, err error, after string) {
 	text, steps := explain(err, keytext.ErrorText, keytext.Printable)
 	text = keytext.Printable(before) + text + after

@@ -1,7 +1,7 @@
 package cli
 
-// This part, the files fatal*.go, removes the temporary copies of data, which package scratch knows, before the process ends abruptly.
-// It does not change how the process ends.
+// This part, the files fatal*.go, removes the temporary copies of data, which package scratch knows, before the process
+// ends abruptly. It does not change how the process ends.
 //
 // There are three such ends:
 //
@@ -63,8 +63,8 @@ func WatchFatal() {
 	}()
 }
 
-// DisableFatal makes the package leave all copies alone. A member calls it before it opens its files, because it removes its
-// own leftovers later, and its end must not wait for a disk that hangs.
+// DisableFatal makes the package leave all copies alone. A member calls it before it opens its files, because it
+// removes its own leftovers later, and its end must not wait for a disk that hangs.
 func DisableFatal() { disabled.Store(true) }
 
 // catch begins or ends the catching of signals.
@@ -83,8 +83,8 @@ func catch(on bool) {
 	signal.Notify(pipes, syscall.SIGPIPE)
 }
 
-// ClaimSignals tells the package that a signal does not end the process until release is called. With SIGPIPE, a write to a
-// closed standard stream then returns an error.
+// ClaimSignals tells the package that a signal does not end the process until release is called. With SIGPIPE, a write
+// to a closed standard stream then returns an error.
 func ClaimSignals(s os.Signal) (release func()) {
 	discard := make(chan os.Signal, 1)
 	signal.Notify(discard, s)
@@ -115,8 +115,8 @@ func AdoptFatal(signals ...os.Signal) {
 	}
 }
 
-// FatalAfterWrite ends the process by SIGPIPE if a write to w has failed because w is a standard stream that nobody reads,
-// and nobody has claimed that signal.
+// FatalAfterWrite ends the process by SIGPIPE if a write to w has failed because w is a standard stream that nobody
+// reads, and nobody has claimed that signal.
 func FatalAfterWrite(w io.Writer, err error) {
 	if !errors.Is(err, syscall.EPIPE) || w != os.Stdout && w != os.Stderr || claimed(syscall.SIGPIPE) {
 		return
@@ -128,8 +128,8 @@ func FatalAfterWrite(w io.Writer, err error) {
 	os.Exit(128 + int(syscall.SIGPIPE))
 }
 
-// RaiseSignal ends the process as a signal does without a handler. If the process survives, RaiseSignal returns the exit code by
-// which a shell reports such an end.
+// RaiseSignal ends the process as a signal does without a handler. If the process survives, RaiseSignal returns the
+// exit code by which a shell reports such an end.
 func RaiseSignal(s syscall.Signal) int {
 	signal.Reset(s)
 	if self, err := os.FindProcess(os.Getpid()); err == nil && self.Signal(s) == nil {

@@ -12,7 +12,8 @@ const InterruptLimit = 15 * time.Second
 // postponedKey is the key of a context's *atomic.Int32, which counts the active calls of PostponeInterrupt.
 type postponedKey struct{}
 
-// WithInterruptLimit returns the context for a command. It calls overdue when [InterruptLimit] has passed after the end of ctx.
+// WithInterruptLimit returns the context for a command. It calls overdue when [InterruptLimit] has passed after the end
+// of ctx.
 func WithInterruptLimit(ctx context.Context, overdue func()) context.Context {
 	postponed := new(atomic.Int32)
 	context.AfterFunc(ctx, func() {
@@ -27,7 +28,8 @@ func WithInterruptLimit(ctx context.Context, overdue func()) context.Context {
 	return context.WithValue(ctx, postponedKey{}, postponed)
 }
 
-// PostponeInterrupt stops the clock of [WithInterruptLimit] until resume is called. It does nothing if ctx has no limit.
+// PostponeInterrupt stops the clock of [WithInterruptLimit] until resume is called. It does nothing if ctx has no
+// limit.
 func PostponeInterrupt(ctx context.Context) (resume func()) {
 	postponed, ok := ctx.Value(postponedKey{}).(*atomic.Int32)
 	if !ok {

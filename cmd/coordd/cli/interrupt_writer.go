@@ -27,8 +27,8 @@ func InterruptibleWriter(ctx context.Context, w io.Writer) io.Writer {
 	return &writer{to: w, interrupted: ctx.Done()}
 }
 
-// UnwrapWriter reverses [InterruptibleWriter], and returns other writers unchanged. Child processes and the functions for terminals
-// need the file itself.
+// UnwrapWriter reverses [InterruptibleWriter], and returns other writers unchanged. Child processes and the functions
+// for terminals need the file itself.
 func UnwrapWriter(w io.Writer) io.Writer {
 	if own, ok := w.(*writer); ok {
 		return own.to

@@ -1,7 +1,7 @@
 package cli
 
-// This part, the files output*.go, prints the results of commands. A command describes its result as a [View], which has one form for
-// each format of --write-out, and passes it to a [Printer].
+// This part, the files output*.go, prints the results of commands. A command describes its result as a [View], which
+// has one form for each format of --write-out, and passes it to a [Printer].
 //
 // Names are passed as they are, and [Lines] makes them printable. The exceptions are values, JSON and protobuf, and
 // the output of a command with the annotation [RawInPipes] unless it goes to a terminal.

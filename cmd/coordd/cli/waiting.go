@@ -2,9 +2,9 @@ package cli
 
 // This file tells the user what a command waits for, once the wait has become long.
 //
-// Code that may block calls [BeginWait] with its activity. If that is not over in time, a timer writes one line, such as
-// "Still waiting for a response from m1:2379...". Only the program's main function enables these notices, so a command
-// that runs within another program or a test has none. Any goroutine may call the functions.
+// Code that may block calls [BeginWait] with its activity. If that is not over in time, a timer writes one line, such
+// as "Still waiting for a response from m1:2379...". Only the program's main function enables these notices, so a
+// command that runs within another program or a test has none. Any goroutine may call the functions.
 
 import (
 	"context"
@@ -67,8 +67,8 @@ func BeginWait(ctx context.Context, activity string) (end func()) {
 	return func() { timer.Stop() }
 }
 
-// BeginUsualWait is like [BeginWait] for a wait that is no sign of trouble, such as that for a lock. Only a terminal gets its
-// notice, because cron mails all output of a job.
+// BeginUsualWait is like [BeginWait] for a wait that is no sign of trouble, such as that for a lock. Only a terminal
+// gets its notice, because cron mails all output of a job.
 func BeginUsualWait(ctx context.Context, activity string) (end func()) {
 	if !WaitOnTerminal(ctx) {
 		return func() {}

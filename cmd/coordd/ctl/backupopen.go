@@ -125,7 +125,7 @@ func runOnCopy(cmd *cobra.Command, served *frozenCopy, command []string) error {
 	if err := served.Node.Err(); err != nil && !r.Asked {
 		cli.Note(cmd, "Warning: the copy has stopped early: %v", err)
 	}
-	if r.Unguarded {
+	if r.Unsupervised {
 		return fmt.Errorf("command %q was killed because its parent process has died", command[0])
 	}
 	if r.Cut && !r.Asked {

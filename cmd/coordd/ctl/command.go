@@ -95,7 +95,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		return fmt.Errorf("command %q was killed: %w", command[0], gone)
 	case r.Doubt != "":
 		err = fmt.Errorf("command %q may still run beside the next holder: %s", command[0], r.Doubt)
-	case r.Unguarded:
+	case r.Unsupervised:
 		err = fmt.Errorf("command %q was killed because its parent, the process lock-guard, has died", command[0])
 	case r.Cut && (!r.Asked || r.Code == 0):
 		err = fmt.Errorf("processes that %q left behind were ended, so their output may be incomplete: wait for them in the command, or raise --linger", command[0])
@@ -109,7 +109,8 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 	return exitStatus(command[0], r)
 }
 
-// lossOf returns the reason why the lock of a job was lost, or nil. The job's guard can notice that before the session.
+// lossOf returns the reason why the lock of a job was lost, or nil. The job's supervisor can notice that before the
+// session.
 func lossOf(held context.Context, r job.Result) error {
 	switch {
 	case r.Suspended:

@@ -26,7 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	job.Guard()
+	job.Supervise()
 	flag.Parse()
 	goleak.VerifyTestMain(m)
 }

@@ -26,7 +26,8 @@ import (
 // peerURL is in the list of members, which needs one. Nothing listens there.
 const peerURL = "unixs://backup-open:0"
 
-// frozenAccess is what a client needs to read a copy as root: the endpoint, and either the secret or the other three files.
+// frozenAccess is what a client needs to read a copy as root: the endpoint, and either the secret or the other three
+// files.
 type frozenAccess struct {
 	Endpoint   string `json:"endpoint"`
 	SecretFile string `json:"secret_file"`

@@ -1,7 +1,7 @@
 package ctl
 
-// This part, the files ops*.go, turns text into operations on keys: the flags of get, put and del, and the script of txn, whose lines
-// have the same flags. It sends no requests.
+// This part, the files ops*.go, turns text into operations on keys: the flags of get, put and del, and the script of
+// txn, whose lines have the same flags. It sends no requests.
 
 import (
 	"bufio"

@@ -18,7 +18,7 @@ const (
 	// interrupts read, which must not count as the end of the input.
 	anchorScript = `trap "" HUP QUIT PIPE TSTP TTIN TTOU; trap "s=1; echo I" INT; trap "s=1; echo T" TERM; echo .; ` +
 		`while s=; do if read -r _; then echo .; elif [ -z "$s" ]; then break; fi; done`
-	// answerTime is the time for which the guard waits for the anchor.
+	// answerTime is the time for which the supervisor waits for the anchor.
 	answerTime = 2 * time.Second
 	// recently is the age up to which a report belongs to a signal that the holder has got. Reports are not counted,
 	// because each process may merge signals that follow each other closely.
@@ -50,7 +50,7 @@ func startAnchor(s *setup) (socket *os.File, end func()) {
 		socket.Close() // error ignored: nothing was written
 		return nil, func() {}
 	}
-	io.ReadFull(socket, make([]byte, len(".\n"))) // error ignored: the guard notices if the anchor has ended
+	io.ReadFull(socket, make([]byte, len(".\n"))) // error ignored: the supervisor notices if the anchor has ended
 	target := c.Process.Pid
 	if !s.OnTerminal {
 		s.Anchor = target
@@ -63,8 +63,8 @@ func startAnchor(s *setup) (socket *os.File, end func()) {
 	}
 }
 
-// witness records which signals the anchor has got. Only one goroutine may ask it.
-type witness struct {
+// signalLog records which signals the anchor has got. Only one goroutine may ask it.
+type signalLog struct {
 	socket *os.File
 	dots   chan struct{} // closed when the anchor has ended
 
@@ -72,9 +72,9 @@ type witness struct {
 	last map[syscall.Signal]time.Time
 }
 
-// newWitness starts a goroutine that reads from the anchor until that ends. The socket may be nil.
-func newWitness(socket *os.File) *witness {
-	w := &witness{socket: socket, dots: make(chan struct{}, 1), last: map[syscall.Signal]time.Time{}}
+// newSignalLog starts a goroutine that reads from the anchor until that ends. The socket may be nil.
+func newSignalLog(socket *os.File) *signalLog {
+	w := &signalLog{socket: socket, dots: make(chan struct{}, 1), last: map[syscall.Signal]time.Time{}}
 	go func() {
 		defer close(w.dots)
 		reports := map[string]syscall.Signal{"I": syscall.SIGINT, "T": syscall.SIGTERM}
@@ -92,7 +92,7 @@ func newWitness(socket *os.File) *witness {
 }
 
 // saw reports whether the anchor has recently got s, and whether it has answered.
-func (w *witness) saw(s syscall.Signal) (saw, answered bool) {
+func (w *signalLog) saw(s syscall.Signal) (saw, answered bool) {
 	since := time.Now().Add(-recently)
 	if len(w.dots) > 0 { // a late answer to an earlier question
 		<-w.dots
@@ -108,7 +108,7 @@ func (w *witness) saw(s syscall.Signal) (saw, answered bool) {
 }
 
 // missed reports whether it is certain that the anchor has not got s.
-func (w *witness) missed(s syscall.Signal) bool {
+func (w *signalLog) missed(s syscall.Signal) bool {
 	saw, answered := w.saw(s)
 	return answered && !saw
 }

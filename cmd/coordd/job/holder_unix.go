@@ -14,21 +14,21 @@ import (
 const (
 	// minBeat and maxBeat limit the time between two messages of a holder.
 	minBeat, maxBeat = 10 * time.Millisecond, 250 * time.Millisecond
-	// silence is the time without a message after which the guard checks whether the holder is suspended. Programs that
-	// have got ^Z use it to restore the terminal.
+	// silence is the time without a message after which the supervisor checks whether the holder is suspended. Programs
+	// that have got ^Z use it to restore the terminal.
 	silence = 2 * maxBeat
 	// maxRelayed is the number of signals that can wait in a queue. Further ones are dropped.
 	maxRelayed = 16
 )
 
-// message is what the holder keeps sending to the guard.
+// message is what the holder keeps sending to the supervisor.
 type message struct {
 	Until  instant // the result of ValidUntil
 	Signal int64   // SIGTERM to ask the job to end, a signal of job control that the holder has got, or 0
 }
 
 // beat returns the time until the holder's next message. It shrinks with the time that the lock has left, so that the
-// guard learns of a late renewal.
+// supervisor learns of a late renewal.
 func beat(left time.Duration) time.Duration { return min(max(left/8, minBeat), maxBeat) }
 
 // instant is a reading of the system's monotonic clock. Unlike a duration, it stays true if its sender is suspended.
@@ -45,9 +45,9 @@ func instantOf(t time.Time) instant { return now() + instant(time.Until(t)) }
 
 func (i instant) left() time.Duration { return time.Duration(i - now()) }
 
-// catchUp reports whether the command may start. On a busy machine, the first deadline can pass while the guard starts.
-// It then reads messages until one has a later deadline, or the holder reports that the lock is lost.
-func (g *guard) catchUp(holder *os.File) bool {
+// catchUp reports whether the command may start. On a busy machine, the first deadline can pass while the supervisor
+// starts. It then reads messages until one has a later deadline, or the holder reports that the lock is lost.
+func (g *supervisor) catchUp(holder *os.File) bool {
 	for g.Until.left() <= 0 {
 		var m message
 		if binary.Read(holder, binary.NativeEndian, &m) != nil {
@@ -60,8 +60,8 @@ func (g *guard) catchUp(holder *os.File) bool {
 }
 
 // listen receives the holder's messages, and returns when the lock is lost. A deadline only counts if no message waits
-// after it has passed, so a guard that was delayed does not kill a job whose lock was renewed.
-func (g *guard) listen(holder *os.File) {
+// after it has passed, so a supervisor that was delayed does not kill a job whose lock was renewed.
+func (g *supervisor) listen(holder *os.File) {
 	socket := []unix.PollFd{{Fd: int32(holder.Fd()), Events: unix.POLLIN}}
 	for m, asleep := (message{Until: g.Until}), false; ; {
 		left := m.Until.left()
@@ -89,7 +89,7 @@ func (g *guard) listen(holder *os.File) {
 
 // announce tells wait that the holder was suspended or continued. It never waits, because listen must watch the time.
 // The two changes alternate, so one that is still in the queue cancels the new one.
-func (g *guard) announce(asleep bool) {
+func (g *supervisor) announce(asleep bool) {
 	select {
 	case <-g.asleep:
 	default:
@@ -98,7 +98,7 @@ func (g *guard) announce(asleep bool) {
 }
 
 // enqueue passes the signal of a message to sift. It never waits, because listen must watch the time.
-func (g *guard) enqueue(s syscall.Signal) {
+func (g *supervisor) enqueue(s syscall.Signal) {
 	queue := g.relayed
 	switch s {
 	case 0:

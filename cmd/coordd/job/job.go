@@ -6,26 +6,26 @@
 // Three processes work together on Unix:
 //
 //   - The holder calls [Run]. Its process group is the home group.
-//   - The guard is a second process of the holder's program. It starts the command and, on Linux, adopts its orphans.
-//     It has no other children, so ancestry separates the job from bystanders. It has a group of its own, so signals
-//     for the groups of the holder and the command miss it. It stays in their session, because the kernel exempts a
-//     group from job control if no parent of its processes is in that session.
-//   - The anchor is a shell in the group in which the command starts. It tells the guard which signals that group has
-//     got, so that the guard does not repeat them.
+//   - The supervisor is a second process of the holder's program. It starts the command and, on Linux, adopts its
+//     orphans. It has no other children, so ancestry separates the job from bystanders. It has a group of its own, so
+//     signals for the groups of the holder and the command miss it. It stays in their session, because the kernel
+//     exempts a group from job control if no parent of its processes is in that session.
+//   - The anchor is a shell in the group in which the command starts. It tells the supervisor which signals that group
+//     has got, so that the supervisor does not repeat them.
 //
 // # Safety
 //
-// The holder keeps sending the guard the time until which the lock is valid. The guard kills the job when that time
-// passes or the stream ends. So the job ends with the lock whether the holder is suspended, hangs or dies, and nothing
-// that concerns terminals is needed for that. A suspended holder cannot learn that its lock was revoked, so the guard
-// also stops the whole job until the holder continues. The guard answers with one [Result].
+// The holder keeps sending the supervisor the time until which the lock is valid. The supervisor kills the job when
+// that time passes or the stream ends. So the job ends with the lock whether the holder is suspended, hangs or dies,
+// and nothing that concerns terminals is needed for that. A suspended holder cannot learn that its lock was revoked, so
+// the supervisor also stops the whole job until the holder continues. The supervisor answers with one [Result].
 //
-// If the guard dies, the holder kills the job. For that it adopts the guard's orphans, but only on Linux and if it has
-// no other children, whose orphans it could not tell from those of the job.
+// If the supervisor dies, the holder kills the job. For that it adopts the supervisor's orphans, but only on Linux and
+// if it has no other children, whose orphans it could not tell from those of the job.
 //
-// One goroutine of the guard both reaps and reads the process table. So a child that forks and exits during a reading
-// remains visible as a zombie, and the job cannot seem to have ended. The guard's other goroutines only read from the
-// holder and the anchor, and send on channels.
+// One goroutine of the supervisor both reaps and reads the process table. So a child that forks and exits during a
+// reading remains visible as a zombie, and the job cannot seem to have ended. The supervisor's other goroutines only
+// read from the holder and the anchor, and send on channels.
 //
 // # Sessions and daemons
 //
@@ -33,20 +33,21 @@
 // whether a parent waits, so each child of a process of the job belongs to the job. Its session is then an inner
 // session, whose orphans belong to the job, too. A daemon is an orphan in any other session, with its descendants.
 //
-// A signal that ends a wrapper makes its child look like a daemon. So the guard surveys the inner sessions while the
-// command runs, and forgets none once the job is interrupted. It also reports them to the holder, in case it is killed.
-// The guard looks again before each of its own signals, so only the signals of others can come too early for a survey.
+// A signal that ends a wrapper makes its child look like a daemon. So the supervisor surveys the inner sessions while
+// the command runs, and forgets none once the job is interrupted. It also reports them to the holder, in case it is
+// killed. The supervisor looks again before each of its own signals, so only the signals of others can come too early
+// for a survey.
 //
 // # Terminals
 //
 // With a controlling terminal, the command starts in the home group, where it would be without a lock. So the kernel
 // gives it the input and the signals of the keyboard, and it shares them with the rest of a pipeline or script. The
-// guard adds two things (see control): it suspends the holder when the command stops, so that the shell notices, and
-// it connects a command that has left the home group with the terminal. The guard's presence also subjects the home
-// group to job control where no shell would continue it, so the guard undoes a ^Z there.
+// supervisor adds two things (see control): it suspends the holder when the command stops, so that the shell notices,
+// and it connects a command that has left the home group with the terminal. The supervisor's presence also subjects the
+// home group to job control where no shell would continue it, so the supervisor undoes a ^Z there.
 //
 // Without a terminal, the command starts in a new group. The anchor leads that group, and kills it when the holder and
-// the guard are gone. That covers most jobs if both are killed at once.
+// the supervisor are gone. That covers most jobs if both are killed at once.
 //
 // # Limits
 //
@@ -54,13 +55,13 @@
 //   - In "coordd lock NAME timeout 1h ./job | less", the job has the terminal until less first reads the keyboard. The
 //     job then runs on in the background, where a prompt suspends it.
 //   - Without /bin/sh there is no anchor, so SIGTERM can reach the command twice.
-//   - A wrapper such as su also repeats SIGTERM, and may kill its child sooner than the guard would.
+//   - A wrapper such as su also repeats SIGTERM, and may kill its child sooner than the supervisor would.
 //   - The first process under script is not suspended with the holder, but is still killed before the lease expires.
 //
-// # Without a guard
+// # Without a supervisor
 //
-// Other programs that include the command lock do not call [Guard], and without /proc a program cannot find itself.
-// The holder then does the guard's work, but adopts no orphans, and leaves only the anchor behind when it dies. It
+// Other programs that include the command lock do not call [Supervise], and without /proc a program cannot find itself.
+// The holder then does the supervisor's work, but adopts no orphans, and leaves only the anchor behind when it dies. It
 // refuses ^Z, because nobody would watch the job.
 package job
 
@@ -91,7 +92,7 @@ type Result struct {
 	Signal syscall.Signal
 	Asked  bool // the job was interrupted
 
-	Unguarded bool // the guard has died, so the result of the command is unknown
+	Unsupervised bool // the supervisor has died, so the result of the command is unknown
 
 	Spared bool   // the command was ended, but its daemons still run
 	Killed bool   // the command still ran when the job was killed

@@ -24,11 +24,11 @@ import (
 // TestMain acts as a holder if HOLDER is set. SIGTERM interrupts it, and SIGUSR1 takes its lock.
 func TestMain(m *testing.M) {
 	mode := os.Getenv("HOLDER")
-	if mode == "late" && os.Args[0] == guardName { // the first deadline has passed when the guard starts
+	if mode == "late" && os.Args[0] == supervisorName { // the first deadline has passed when the supervisor starts
 		os.Args[2] = regexp.MustCompile(`"Until":\d+`).ReplaceAllString(os.Args[2], `"Until":1`)
 	}
 	if mode != "unguarded" {
-		Guard()
+		Supervise()
 	}
 	if mode == "" {
 		os.Exit(m.Run())
@@ -200,12 +200,12 @@ func TestJobIsAskedOnce(t *testing.T) {
 	testenv.SkipLong(t)
 	holderAlone := func(h holder) { must.OK(h.t, h.Process.Signal(syscall.SIGTERM)) }
 	group := func(h holder) { must.OK(h.t, syscall.Kill(-h.Process.Pid, syscall.SIGTERM)) }
-	// The guard is stopped meanwhile, so that the result does not depend on the speed of this function. The holder is
-	// stopped first, because it continues the guard.
+	// The supervisor is stopped meanwhile, so that the result does not depend on the speed of this function. The holder is
+	// stopped first, because it continues the supervisor.
 	all := func(h holder) {
 		must.OK(h.t, h.Process.Signal(syscall.SIGSTOP))
 		h.until("the stop of the guard", func(p process) bool {
-			return p.stopped || p.pid != h.Process.Pid && (!p.guard || !p.signal(syscall.SIGSTOP))
+			return p.stopped || p.pid != h.Process.Pid && (!p.supervisor || !p.signal(syscall.SIGSTOP))
 		})
 		for _, p := range h.processes() {
 			p.signal(syscall.SIGTERM)
@@ -245,7 +245,7 @@ func TestJobEndsWhileHolderIsStopped(t *testing.T) {
 		}
 	}
 	for _, h := range all {
-		h.until("the end of the job", func(p process) bool { return !p.guard || p.zombie })
+		h.until("the end of the job", func(p process) bool { return !p.supervisor || p.zombie })
 		must.OK(t, h.Process.Signal(syscall.SIGCONT))
 		h.ends("Killed:true Cut:false Doubt: Lapsed:true Suspended:true}")
 	}
@@ -295,7 +295,7 @@ func catches(pid int, s syscall.Signal) bool {
 	return caught>>(s-1)&1 == 1
 }
 
-func TestGuardHasAName(t *testing.T) {
+func TestSupervisorHasAName(t *testing.T) {
 	const script = `echo begun; cat /proc/$PPID/comm; tr '\0' ' ' </proc/$PPID/cmdline`
 	hold(t, "patient", false, "exec", script).ends("lock-guard\nlock-guard ")
 }
@@ -311,12 +311,12 @@ func TestHiddenProcessIsKilled(t *testing.T) {
 	h.ends(noDoubt)
 }
 
-func TestSignalsForTheGuard(t *testing.T) {
+func TestSignalsForTheSupervisor(t *testing.T) {
 	hold(t, "patient", false, "exec", "echo begun; kill $PPID; read <&3").ends("Code:143")
 	hold(t, "patient", false, "exec", "set -m; cat <&3 & echo begun; kill -9 0").ends("Cut:true " + noDoubt)
 }
 
-func TestJobEndsWithItsGuard(t *testing.T) {
+func TestJobEndsWithItsSupervisor(t *testing.T) {
 	const kills = " & echo begun; kill -9 $PPID; wait"
 	for _, onTerminal := range []bool{false, true} {
 		for _, script := range []string{"cat <&3", "set -m; cat <&3", "(timeout 1h cat <&3 &); cat <&3"} {
@@ -332,7 +332,7 @@ func TestJobEndsWithItsGuard(t *testing.T) {
 	}
 }
 
-func TestLateGuardStartsCommand(t *testing.T) {
+func TestLateSupervisorStartsCommand(t *testing.T) {
 	hold(t, "late", false, "exec", "echo begun").ends("Code:0")
 }
 

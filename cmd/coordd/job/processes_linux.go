@@ -32,7 +32,7 @@ func stopAdopting() {
 
 // setName sets the name of this process in ps, which would be the last part of runningProgram.
 func setName(name string) {
-	os.WriteFile("/proc/self/comm", []byte(name), 0) // error ignored: the job is guarded under any name
+	os.WriteFile("/proc/self/comm", []byte(name), 0) // error ignored: the job is supervised under any name
 }
 
 func dyingWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
@@ -53,7 +53,7 @@ func processTable() (pids []int, read func(int) process) {
 		pids = append(pids, number(name))
 	}
 	// The mount option hidepid does not hide our children. That is enough to kill a hidden job, because each of its
-	// processes becomes a child of the guard when its parent is killed.
+	// processes becomes a child of the supervisor when its parent is killed.
 	children := childrenOf(os.Getpid())
 	pids = append(pids, children...)
 	slices.Sort(pids)
@@ -122,7 +122,7 @@ func readProcess(pid int) process {
 		start:        start,
 		zombie:       f[0] == "Z",
 		stopped:      f[0] == "T" || f[0] == "t",
-		guard:        bytes.Contains(stat, []byte("("+guardName+")")),
+		supervisor:   bytes.Contains(stat, []byte("("+supervisorName+")")),
 		ownsTerminal: number(f[3]) == pid && f[4] != "0",
 	}
 }

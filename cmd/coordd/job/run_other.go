@@ -7,8 +7,8 @@ import (
 	"os/exec"
 )
 
-// Guard does nothing on this system.
-func Guard() {}
+// Supervise does nothing on this system.
+func Supervise() {}
 
 // Run runs a command, and kills it when ctx or held ends. This system has no way to ask it to end, and the processes
 // that it starts are unknown. An error means that the command has not started.

@@ -45,24 +45,24 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	}
 	held, cancel := context.WithCancel(held) // Done must not be nil
 	defer cancel()
-	_, noGuard := exec.LookPath(guardProgram)
-	adopts := noGuard == nil && adoptIfChildless()
+	_, noSupervisor := exec.LookPath(supervisorProgram)
+	adopts := noSupervisor == nil && adoptIfChildless()
 	if adopts {
 		defer stopAdopting()
 	}
 	anchor, end := startAnchor(&s)
 	end = sync.OnceFunc(end)
 	defer end()
-	if noGuard == nil {
-		a, err := runGuarded(ctx, held, c, s, anchor, relayed)
-		if a.Unguarded && adopts {
+	if noSupervisor == nil {
+		a, err := runSupervised(ctx, held, c, s, anchor, relayed)
+		if a.Unsupervised && adopts {
 			end()
 			return killAdopted(held, s, a.Inner), nil
 		}
 		return a.Result, err
 	}
 	catchStops(relayed)
-	g := newGuard(s, anchor)
+	g := newSupervisor(s, anchor)
 	g.relayed = relayed
 	g.lost = held.Done()
 	defer context.AfterFunc(ctx, func() { g.interrupts <- syscall.SIGTERM })()
@@ -70,20 +70,20 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	return g.Result, err
 }
 
-// killAdopted kills the job of a guard that has died. All children of the holder must belong to that job.
+// killAdopted kills the job of a supervisor that has died. All children of the holder must belong to that job.
 func killAdopted(held context.Context, s setup, inner []int) Result {
-	g := newGuard(s, nil)
-	g.job = tree{guard: s.Holder, inner: inner, adopts: true}
+	g := newSupervisor(s, nil)
+	g.job = tree{supervisor: s.Holder, inner: inner, adopts: true}
 	g.job.session, _ = unix.Getsid(0) // cannot fail for the calling process
 	if g.lost = held.Done(); g.poll(g.kill) {
 		g.Doubt = ""
 	}
 	return Result{
-		Code:      1,
-		Unguarded: true,
-		Spared:    g.job.walk(func(process) {}),
-		Killed:    true,
-		Doubt:     g.Doubt,
+		Code:         1,
+		Unsupervised: true,
+		Spared:       g.job.walk(func(process) {}),
+		Killed:       true,
+		Doubt:        g.Doubt,
 	}
 }
 
@@ -92,15 +92,15 @@ func catchStops(relayed chan<- os.Signal) {
 	signal.Notify(relayed, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
 }
 
-// runGuarded is the holder's part of a job with a guard.
-func runGuarded(
+// runSupervised is the holder's part of a job with a supervisor.
+func runSupervised(
 	ctx, held context.Context, c *exec.Cmd, s setup, anchor *os.File, relayed chan os.Signal,
 ) (answer, error) {
-	socket, err := startGuard(c, s, anchor)
+	socket, err := startSupervisor(c, s, anchor)
 	if err != nil {
 		return answer{}, err
 	}
-	defer socket.Close() // error ignored: the guard has ended
+	defer socket.Close() // error ignored: the supervisor has ended
 	catchStops(relayed)  // not earlier, or the command would not inherit that they are ignored
 	answered := make(chan error)
 	var a answer
@@ -116,19 +116,19 @@ func runGuarded(
 			m.Signal = int64(syscall.SIGTERM)
 		case <-kill:
 			kill = nil
-			syscall.Shutdown(int(socket.Fd()), syscall.SHUT_WR) // error ignored: the guard has ended
+			syscall.Shutdown(int(socket.Fd()), syscall.SHUT_WR) // error ignored: the supervisor has ended
 		case err := <-answered:
 			if ended := c.Wait(); err != nil {
 				doubt := fmt.Sprintf("the process that guarded it has ended (%v)", ended)
-				a.Result = Result{Code: 1, Unguarded: true, Doubt: doubt}
+				a.Result = Result{Code: 1, Unsupervised: true, Doubt: doubt}
 			} else if a.StartError != "" {
 				return answer{}, errors.New(a.StartError)
 			}
 			return a, nil
 		}
 		m.Until = instantOf(s.ValidUntil())
-		binary.Write(socket, binary.NativeEndian, m) // error ignored: the guard has ended, or the lock is lost
-		c.Process.Signal(syscall.SIGCONT)            // error ignored: only matters if somebody has stopped the guard
+		binary.Write(socket, binary.NativeEndian, m) // error ignored: the supervisor has ended, or the lock is lost
+		c.Process.Signal(syscall.SIGCONT)            // error ignored: only matters if somebody has stopped the supervisor
 	}
 }
 
@@ -142,8 +142,8 @@ func (a *answer) receive(socket *os.File) error {
 	}
 }
 
-// startGuard turns c into the guard of its command, starts it, and returns the holder's end of the socket.
-func startGuard(c *exec.Cmd, s setup, anchor *os.File) (*os.File, error) {
+// startSupervisor turns c into the supervisor of its command, starts it, and returns the holder's end of the socket.
+func startSupervisor(c *exec.Cmd, s setup, anchor *os.File) (*os.File, error) {
 	defer func() {
 		for _, f := range c.ExtraFiles {
 			f.Close() // error ignored: nothing was written
@@ -160,7 +160,7 @@ func startGuard(c *exec.Cmd, s setup, anchor *os.File) (*os.File, error) {
 	if err == nil {
 		s.Until = instantOf(s.ValidUntil())
 		text, _ := json.Marshal(s) // error ignored: numbers can be encoded
-		c.Path, c.Args = guardProgram, append([]string{guardName, guardFlag, string(text), c.Path}, c.Args...)
+		c.Path, c.Args = supervisorProgram, append([]string{supervisorName, supervisorFlag, string(text), c.Path}, c.Args...)
 		err = c.Start()
 	}
 	if err != nil {

@@ -82,7 +82,7 @@ func (h holder) awaitSurvey() {
 	}
 }
 
-// The wrapper dies before the guard knows that the job must end.
+// The wrapper dies before the supervisor knows that the job must end.
 func TestJobEndsAfterItsWrapper(t *testing.T) {
 	testenv.SkipLong(t)
 	need(t, "test", "-e", "/proc/thread-self/children")
@@ -96,7 +96,7 @@ func TestJobEndsAfterItsWrapper(t *testing.T) {
 	must.OK(t, syscall.Kill(-interrupted.Process.Pid, syscall.SIGTERM))
 	interrupted.ends("Spared:false")
 	for _, p := range unguarded.processes() {
-		if p.guard {
+		if p.supervisor {
 			p.signal(syscall.SIGKILL)
 		}
 	}
@@ -119,15 +119,15 @@ func TestDaemonOfInnerLockStays(t *testing.T) {
 	h.ends("alive")
 }
 
-// A holder that does not read neither blocks the guard, nor finds a broken answer later.
+// A holder that does not read neither blocks the supervisor, nor finds a broken answer later.
 func TestReportsAreBounded(t *testing.T) {
-	holder, guard, err := socketPair()
+	holder, supervisor, err := socketPair()
 	must.OK(t, err)
 	defer holder.Close()
 	for range 2000 {
-		reportSessions(int(guard.Fd()), slices.Repeat([]int{1 << 22}, maxReported+1))
+		reportSessions(int(supervisor.Fd()), slices.Repeat([]int{1 << 22}, maxReported+1))
 	}
-	must.OK(t, guard.Close())
+	must.OK(t, supervisor.Close())
 	var a answer
 	if err := a.receive(holder); fmt.Sprint(err) != "EOF" || len(a.Inner) != maxReported {
 		t.Errorf("got %d sessions: %v", len(a.Inner), err)

@@ -14,10 +14,10 @@ const (
 	lastSurveyPause  = time.Second
 )
 
-// surveyor keeps the inner sessions of a running job up to date. Only the guard's main goroutine uses it.
+// surveyor keeps the inner sessions of a running job up to date. Only the supervisor's main goroutine uses it.
 type surveyor struct {
 	job    *tree
-	report func(sessions []int) // tells the holder of a change; nil without a guard
+	report func(sessions []int) // tells the holder of a change; nil without a supervisor
 
 	due      <-chan time.Time // nil unless the command runs undisturbed
 	pause    time.Duration
@@ -31,7 +31,7 @@ func (s *surveyor) schedule(pause time.Duration) {
 }
 
 // survey replaces the inner sessions. A session stays for one more survey after its wrapper has ended, because the
-// signal that has ended the wrapper may not have reached the guard yet.
+// signal that has ended the wrapper may not have reached the supervisor yet.
 func (s *surveyor) survey() {
 	before := s.job.inner
 	s.job.inner = nil
@@ -62,8 +62,8 @@ func (t *tree) include(session int) {
 	}
 }
 
-// isEldest reports whether p has started before all other children of its parent. The eldest child of a guard is its
-// command, and the others are orphans.
+// isEldest reports whether p has started before all other children of its parent. The eldest child of a supervisor is
+// its command, and the others are orphans.
 func isEldest(p process, pids []int, read func(int) process) bool {
 	return !slices.ContainsFunc(pids, func(pid int) bool {
 		other := read(pid)

@@ -68,7 +68,7 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// control is the guard's part in job control. Without a terminal, it does nothing.
+// control is the supervisor's part in job control. Without a terminal, it does nothing.
 //
 // A shell watches the holder and the home group, and knows nothing of the command. So the holder is suspended for as
 // long as the command is stopped.
@@ -92,8 +92,8 @@ func newControl(s setup, job *tree) control {
 	if s.OnTerminal {
 		c.tty = openTerminal()
 	}
-	if c.tty != nil && job.guard != 0 {
-		signal.Ignore(syscall.SIGTTOU) // the guard is always in the background
+	if c.tty != nil && job.supervisor != 0 {
+		signal.Ignore(syscall.SIGTTOU) // the supervisor is always in the background
 		c.lends = job.home == c.holder
 	}
 	return c
@@ -145,7 +145,7 @@ func (c *control) relay(s syscall.Signal) {
 			c.resume()
 		}
 	case syscall.SIGTSTP:
-		if c.tty != nil && c.job.guard != 0 && !c.hasShell() {
+		if c.tty != nil && c.job.supervisor != 0 && !c.hasShell() {
 			c.continueHome()
 			return
 		}
@@ -156,9 +156,9 @@ func (c *control) relay(s syscall.Signal) {
 	}
 }
 
-// continueHome undoes a ^Z for a home group that no shell would continue. Without the guard, the kernel would not have
-// stopped the script that has called the holder, or the rest of its pipeline. The group may have the id 0 or 1, which
-// kill(2) cannot address.
+// continueHome undoes a ^Z for a home group that no shell would continue. Without the supervisor, the kernel would not
+// have stopped the script that has called the holder, or the rest of its pipeline. The group may have the id 0 or 1,
+// which kill(2) cannot address.
 func (c *control) continueHome() {
 	pids, read := processTable()
 	for _, pid := range pids {
@@ -173,7 +173,7 @@ func (c *control) stopped(s syscall.Signal) {
 	switch {
 	case c.tty == nil:
 	case (s == syscall.SIGTTIN || s == syscall.SIGTTOU) && c.lend():
-	case c.job.guard == 0:
+	case c.job.supervisor == 0:
 		if s == syscall.SIGTSTP {
 			c.job.signal(syscall.SIGCONT, nobody)
 		}
@@ -181,8 +181,8 @@ func (c *control) stopped(s syscall.Signal) {
 		c.suspended, c.withPipeline = true, c.lends && c.pass(0)
 		c.signalHolder(syscall.SIGSTOP, c.withPipeline)
 	case s != syscall.SIGSTOP:
-		// Nobody would continue the job, as under "ssh -t". The kernel stops no such group, but has taken the guard
-		// for a shell. So the guard leaves the session, which the leader of a group cannot do.
+		// Nobody would continue the job, as under "ssh -t". The kernel stops no such group, but has taken the supervisor
+		// for a shell. So the supervisor leaves the session, which the leader of a group cannot do.
 		unix.Setpgid(0, c.job.home) // error ignored: then the job is continued after each stop
 		unix.Setsid()               // error ignored: then the job is continued after each stop
 		// The job may end before the holder has relayed the ^Z, so the rest of the home group cannot wait for that.
@@ -217,7 +217,7 @@ func (c *control) hasShell() bool {
 		return false
 	}
 	pid := c.holder
-	for p := read(pid); p.pid != 0 && (p.group == c.job.home || p.guard); p = read(pid) {
+	for p := read(pid); p.pid != 0 && (p.group == c.job.home || p.supervisor); p = read(pid) {
 		pid = p.parent
 	}
 	session, err := unix.Getsid(pid) // works for a process that the table hides

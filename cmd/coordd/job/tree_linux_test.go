@@ -67,7 +67,7 @@ func TestLostLockEndsWaitForWrapper(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const left = 10 * time.Millisecond
 		lost := make(chan struct{})
-		g := newGuard(setup{}, nil)
+		g := newSupervisor(setup{}, nil)
 		g.job.lost = lost
 		time.AfterFunc(left, func() {
 			for _, asleep := range []bool{false, true, false} {

@@ -21,7 +21,7 @@ const wrapperWait = 500 * time.Millisecond
 type process struct {
 	pid, parent, group, session int
 	zombie, stopped             bool
-	guard                       bool // is the guard of a lock; only on Linux
+	supervisor                  bool // is the supervisor of a lock; only on Linux
 	ownsTerminal                bool // leads a session that has a terminal; only on Linux
 	// start is the start time in clock ticks, which tells processes with the same id apart. Only Linux has it.
 	start uint64
@@ -29,12 +29,12 @@ type process struct {
 
 // tree finds and signals the processes of a job.
 type tree struct {
-	command       int // 0 after it was reaped
-	guard, anchor int // 0 without such a process
+	command            int // 0 after it was reaped
+	supervisor, anchor int // 0 without such a process
 	// home and session are the holder's process group and session, or 0 if they belong to an outer PID namespace.
 	home, session int
 	inner         []int        // the known inner sessions
-	adopts        bool         // orphans become children of the guard
+	adopts        bool         // orphans become children of the supervisor
 	asked         map[int]bool // nil before askToEnd
 
 	// lost is closed when the lock is lost.
@@ -44,7 +44,8 @@ type tree struct {
 	orphans map[int]uint64
 }
 
-// start starts the command. A guard leaves the home group before that, unless the command can only inherit the group.
+// start starts the command. A supervisor leaves the home group before that, unless the command can only inherit the
+// group.
 func (t *tree) start(c *exec.Cmd, s setup) error {
 	t.home, _ = unix.Getpgid(0)   // cannot fail for the calling process
 	t.session, _ = unix.Getsid(0) // cannot fail for the calling process
@@ -55,9 +56,9 @@ func (t *tree) start(c *exec.Cmd, s setup) error {
 		c.SysProcAttr.Setpgid = t.home != 0
 		c.SysProcAttr.Pgid = t.home
 	}
-	if t.guard != 0 && c.SysProcAttr.Setpgid {
+	if t.supervisor != 0 && c.SysProcAttr.Setpgid {
 		unix.Setpgid(0, 0) // only fails for the leader of a session
-	} else if t.guard != 0 {
+	} else if t.supervisor != 0 {
 		defer unix.Setpgid(0, 0) // only fails for the leader of a session
 	}
 	if err := c.Start(); err != nil {
@@ -86,8 +87,8 @@ func (t *tree) walk(visit func(process)) (daemons bool) {
 
 // walkTable is like walk, for the processes of the given table.
 func (t *tree) walkTable(table func() ([]int, func(int) process), visit func(process)) (daemons bool) {
-	type kind struct{ descends, detached, guard bool }
-	known := map[int]kind{t.guard: {descends: true}, t.anchor: {}}
+	type kind struct{ descends, detached, supervisor bool }
+	known := map[int]kind{t.supervisor: {descends: true}, t.anchor: {}}
 	known[0] = kind{}
 	pids, read := table()
 	var classify func(pid int) kind
@@ -99,11 +100,11 @@ func (t *tree) walkTable(table func() ([]int, func(int) process), visit func(pro
 		p := read(pid)
 		parent := classify(p.parent)
 		k := kind{
-			descends: parent.descends || p.pid != 0 && pid == t.command || t.anchor != 0 && p.group == t.anchor,
-			guard:    p.guard,
+			descends:   parent.descends || p.pid != 0 && pid == t.command || t.anchor != 0 && p.group == t.anchor,
+			supervisor: p.supervisor,
 		}
 		if k.descends && pid != t.command && !t.includes(p.session) {
-			orphan := p.parent == t.guard || parent.guard && !isEldest(p, pids, read)
+			orphan := p.parent == t.supervisor || parent.supervisor && !isEldest(p, pids, read)
 			if orphan && t.orphans != nil {
 				t.orphans[pid] = p.start
 			}
@@ -183,11 +184,11 @@ func (t *tree) signal(s syscall.Signal, spare func(process) bool) map[int]bool {
 		// Without a table, only the anchor's group and the command are known. The command may lead a group.
 		group, _ := unix.Getpgid(t.command) // error ignored: it was not reaped
 		if t.anchor != 0 && !spare(process{group: t.anchor}) {
-			syscall.Kill(-t.anchor, s) // error ignored: the guard checks the effect
+			syscall.Kill(-t.anchor, s) // error ignored: the supervisor checks the effect
 		}
 		apart := t.command != 0 && (t.anchor == 0 || group != t.anchor)
 		if apart && !spare(process{group: group}) && syscall.Kill(-t.command, s) != nil {
-			syscall.Kill(t.command, s) // error ignored: the guard checks the effect
+			syscall.Kill(t.command, s) // error ignored: the supervisor checks the effect
 		}
 	}
 	return seen
@@ -201,7 +202,7 @@ func (t *tree) askToEnd(hasGot func(process) bool) {
 		t.asked = t.signal(syscall.SIGTERM, hasGot)
 	} else if t.command == 0 {
 		t.walk(func(p process) {
-			if (p.parent == t.guard || p.parent == 1) && !t.asked[p.pid] {
+			if (p.parent == t.supervisor || p.parent == 1) && !t.asked[p.pid] {
 				t.asked[p.pid] = p.signal(syscall.SIGTERM)
 			}
 		})

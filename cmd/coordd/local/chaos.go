@@ -1,7 +1,7 @@
 package local
 
-// This part, the files chaos*.go, causes faults in a local cluster under a load, and checks what its client sees meanwhile. It does the
-// work of coordd cluster chaos.
+// This part, the files chaos*.go, causes faults in a local cluster under a load, and checks what its client sees
+// meanwhile. It does the work of coordd cluster chaos.
 //
 // A round causes one fault, undoes it, waits until all members serve and the load has made progress, and then checks
 // the writes on each member. So a later wipe cannot hide what a member has lost. The seed determines the kind, the
@@ -82,8 +82,8 @@ func (send sender) revive(ctx context.Context) error {
 	return nil
 }
 
-// RunChaos causes faults until the duration has passed, ctx has ended or a check has failed, and writes a report. It first
-// starts and resumes all members. It completes the round in progress, so all members run afterwards.
+// RunChaos causes faults until the duration has passed, ctx has ended or a check has failed, and writes a report. It
+// first starts and resumes all members. It completes the round in progress, so all members run afterwards.
 func RunChaos(ctx context.Context, c Cluster, duration time.Duration, seed uint64, out io.Writer) (err error) {
 	if c.Size < 3 {
 		return fmt.Errorf("a cluster of %d tolerates no fault: start one with --size 3 in another --data-dir", c.Size)

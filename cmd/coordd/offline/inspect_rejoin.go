@@ -12,7 +12,8 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
-// damagedDirectory reports whether err shows damage after which a member gets the data from the others when it is started.
+// damagedDirectory reports whether err shows damage after which a member gets the data from the others when it is
+// started.
 func damagedDirectory(err error) bool {
 	return errors.Is(err, wal.ErrCorrupt) ||
 		errors.Is(err, backend.ErrChanged) ||

@@ -230,10 +230,10 @@ func showStages(cmd *cobra.Command) (progress func(stage string, done, size int6
 	}, pause
 }
 
-// refusalOf returns the name of the guard that has refused, or "".
-func refusalOf(err error) rebuild.Guard {
+// refusalOf returns the name of the rule that has refused, or "".
+func refusalOf(err error) rebuild.Rule {
 	if refusal, ok := errors.AsType[*rebuild.Refusal](err); ok {
-		return refusal.Guard
+		return refusal.Rule
 	}
 	return ""
 }

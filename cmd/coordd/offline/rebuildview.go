@@ -27,7 +27,7 @@ func (v *rebuildView) of(p *rebuild.Plan, err error) cli.View {
 	return cli.View{
 		JSON: struct {
 			*rebuild.Plan
-			Refusal rebuild.Guard `json:"refusal,omitempty"`
+			Refusal rebuild.Rule `json:"refusal,omitempty"`
 		}{p, refusalOf(err)},
 		Simple: func(w *cli.Lines) {
 			switch {

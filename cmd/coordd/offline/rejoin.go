@@ -123,7 +123,7 @@ func rejoinView(p *rebuild.RejoinPlan, err error, dryRun bool) cli.View {
 	return cli.View{
 		JSON: struct {
 			*rebuild.RejoinPlan
-			Refusal rebuild.Guard `json:"refusal,omitempty"`
+			Refusal rebuild.Rule `json:"refusal,omitempty"`
 		}{p, refusalOf(err)},
 		Simple: func(w *cli.Lines) {
 			switch {

@@ -25,8 +25,8 @@ const (
 	maxFileBytes = 1 << 48
 )
 
-// unpackSource is like [unpackSnapshot]. But if the file has the directory of a member, it returns a data directory with that
-// member's files, including its WAL.
+// unpackSource is like [unpackSnapshot]. But if the file has the directory of a member, it returns a data directory
+// with that member's files, including its WAL.
 func unpackSource(ctx context.Context, path string, o unpackOptions) (plain string, remove func(), err error) {
 	return unpackOpen(ctx, path, o, (*unpacker).source)
 }

@@ -20,8 +20,8 @@ import (
 // inside is set in the process that may mount file systems.
 const inside = "COORDD_TEST_MOUNTS"
 
-// InsideMountNamespace reports whether the test may mount file systems. If not, InsideMountNamespace runs the test again in a process
-// that may, and the caller must return. It skips the test if the system does not allow that.
+// InsideMountNamespace reports whether the test may mount file systems. If not, InsideMountNamespace runs the test
+// again in a process that may, and the caller must return. It skips the test if the system does not allow that.
 func InsideMountNamespace(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(inside) != "" {
@@ -73,8 +73,8 @@ func SmallMount(t *testing.T, size int) string {
 	return dir
 }
 
-// ContainerMount starts a process with mounts of its own, and returns its /proc/PID/root. Only that process has a volume at
-// the directory volume.
+// ContainerMount starts a process with mounts of its own, and returns its /proc/PID/root. Only that process has a
+// volume at the directory volume.
 func ContainerMount(t *testing.T, volume string) (root string) {
 	t.Helper()
 	if err := unix.Mount("coordd-tests", volume, "tmpfs", 0, ""); err != nil {

@@ -96,7 +96,7 @@ func (u *archiving) configure(m *member, cfg *server.Config) {
 		m.set(func() { ok = m.lives == life })
 		return ok
 	}
-	cfg.HoldWhileDown, cfg.WallClock = true, u.wall
+	cfg.PinWhileDown, cfg.WallClock = true, u.wall
 	cfg.Archive.Archive = &archive.Archive{Store: bucketLink{u.bucket, alive}, Location: "bucket"}
 	cfg.Archive.Retention, cfg.Archive.Review = u.retention, review
 }

@@ -56,7 +56,7 @@ func CatchUp(seed uint64, dir string) *Result {
 	u.free.Store(math.MaxInt64)
 	for _, m := range c.all() {
 		m.flags = func(cfg *server.Config) {
-			cfg.HoldWhileDown, cfg.FS = true, sizedFS{cfg.FS, &u.free}
+			cfg.PinWhileDown, cfg.FS = true, sizedFS{cfg.FS, &u.free}
 		}
 	}
 	// Each seed has one step in which a hold lasts and one in which it ends.

@@ -119,17 +119,17 @@ func (d *drill) checkSides() {
 			d.violate("cannot read from %s: %v", m.name, err)
 			return
 		}
-		rivals := map[*member]bool{}
+		competitors := map[*member]bool{}
 		for _, w := range writes {
 			if _, found := got[w.key]; found || w.began < d.since {
 				continue
 			}
-			if rivals[w.by] = true; !d.maySplit || w.by == m {
+			if competitors[w.by] = true; !d.maySplit || w.by == m {
 				d.violate("two clusters have served: %s lacks %s, which %s has acknowledged at %v", m.name, w.key, w.by.name, w.began)
 				return
 			}
 		}
-		for o := range rivals {
+		for o := range competitors {
 			d.checkAlarm(m, o)
 		}
 	}

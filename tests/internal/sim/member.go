@@ -95,7 +95,7 @@ func (m *member) config(others string) server.Config {
 		InitialCluster: initial, ClusterToken: "sim", NewCluster: !m.joins, Network: infoNetwork{m}, NoStrictChanges: true,
 		PeerURLs: []string{m.url}, ClientURLs: []string{"http://" + m.name + ":2379"},
 		Tick: m.tick, PreVote: true, InitialTickAdvance: true, KeepDamagedMember: true,
-		SnapshotCount: c.shape.snapshotCount, CatchUpEntries: c.shape.catchUp, HoldWhileDown: c.shape.holds,
+		SnapshotCount: c.shape.snapshotCount, CatchUpEntries: c.shape.catchUp, PinWhileDown: c.shape.holds,
 		Clock:           func() time.Duration { return time.Duration(float64(c.now()) * float64(nominalTick) / float64(m.tick)) },
 		CompactionBatch: 20, AutoCompaction: c.shape.autoCompaction, BatchInterval: c.shape.batch, SegmentBytes: c.shape.segment,
 		NewTransport: func(p peer.Config) (server.Transport, error) {

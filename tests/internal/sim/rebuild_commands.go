@@ -78,7 +78,7 @@ func (u *rebuilder) runAt(s *station, line string, command func(*station) reply)
 	r := command(s)
 	r.at = s
 	if refusal, ok := errors.AsType[*rebuild.Refusal](r.err); ok {
-		r.code = string(refusal.Guard)
+		r.code = string(refusal.Rule)
 	} else if r.err != nil {
 		r.code = "error"
 	}

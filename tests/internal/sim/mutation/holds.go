@@ -2,14 +2,14 @@ package mutation
 
 // holdMutations returns bugs in the way in which a member catches up. The drills must find each of them.
 func holdMutations() []Mutation {
-	const holds = "raftnode/holds.go"
+	const holds = "raftnode/pins.go"
 	return []Mutation{
 		{"drill-hold-snapshot-instead-of-waiting", "raftnode/memlog.go",
 			"	if err == raft.ErrCompacted && lo > l.floor.Index {\n",
 			"	if err == raft.ErrCompacted && lo > l.floor.Index && l.ahead.entries(lo, hi, maxSize) != nil {\n"},
 		{"drill-hold-only-on-the-leader", "raftnode/ready.go",
-			"setAnnouncedHold(m, n.holds.shared.need)",
-			"setAnnouncedHold(m, n.commit.Load())"},
+			"setAnnouncedPin(m, n.pins.shared.need)",
+			"setAnnouncedPin(m, n.commit.Load())"},
 		{"drill-hold-forgotten-by-a-new-leader", holds,
 			"first = floor ",
 			"first = 0 "},

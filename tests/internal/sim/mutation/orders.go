@@ -6,8 +6,8 @@ const orderedDir = "recovery/ordered/"
 func orderMutations() []Mutation {
 	return []Mutation{
 		{"drill-order-acts-again-when-spent", orderedDir + "decide.go",
-			"witness != \"\" {",
-			"false && witness != \"\" {"},
+			"proof != \"\" {",
+			"false && proof != \"\" {"},
 		{"drill-order-overlooks-later-backups", orderedDir + "decide.go",
 			"f.isLaterBackup); i >= 0 {",
 			"f.isLaterBackup); false {"},

@@ -5,7 +5,7 @@ func removalMutations() []Mutation {
 	const decision, divide, trim = "server/applyloop/removal.go", "mvcc/backend/divide.go", "mvcc/backend/trim.go"
 	return []Mutation{
 		{"removal-postponed-after-the-read", decision,
-			"case rival != proceeds && s.ceiling > 0",
+			"case priorWork != proceeds && s.ceiling > 0",
 			"case s.ceiling > 0"},
 		{"removal-paused-for-ever", decision,
 			"case f.now.Before(s.until):",

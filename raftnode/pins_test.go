@@ -30,7 +30,7 @@ func (m *member) keptBytes() (total int64) {
 	return total
 }
 
-// holding is a cluster of three members that keep one applied entry without a hold. One follower is down.
+// holding is a cluster of three members that keep one applied entry without a pin. One follower is down.
 type holding struct {
 	*cluster
 	lead, late, other *member
@@ -45,7 +45,7 @@ func newHolding(t *testing.T) *holding {
 	h.cluster = newTunedCluster(t, func(cfg *Config) {
 		cfg.CatchUpEntries, cfg.CatchUpBytes, cfg.SnapshotBytes = 1, 200<<10, 1<<20
 		cfg.MaxSizePerMsg, cfg.MaxInflight = 0, 0
-		cfg.HoldWhileDown, cfg.DataBytes = true, h.data.Load
+		cfg.PinWhileDown, cfg.DataBytes = true, h.data.Load
 		cfg.Spare = func() int64 { return h.spare.Load() - cfg.Log.HeldBytes() }
 	}, 1, 2, 3)
 	h.lead = h.leader()
@@ -85,7 +85,7 @@ func (h *holding) follower() Follower {
 	return list[slices.IndexFunc(list, func(f Follower) bool { return f.ID == h.late.id })]
 }
 
-func (h *holding) wantFollower(source Source, ended HoldEnd) {
+func (h *holding) wantFollower(source Source, ended PinEnd) {
 	h.t.Helper()
 	if f := h.follower(); f.Source != source || f.Ended != ended {
 		h.t.Errorf("the leader reports %+v, want the source %s and the reason %q", f, source, ended)
@@ -125,7 +125,7 @@ func (h *holding) awaitSnapshot(takes time.Duration) {
 	h.eventually("a snapshot is on its way", func() bool { return h.follower().Receiving })
 }
 
-func holdTest(t *testing.T, f func(t *testing.T, h *holding)) {
+func pinTest(t *testing.T, f func(t *testing.T, h *holding)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHolding(t)
 		defer h.close()
@@ -134,7 +134,7 @@ func holdTest(t *testing.T, f func(t *testing.T, h *holding)) {
 }
 
 func TestMemberThatWasDownGetsEntriesFromDisk(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.write(50)
 		if f := h.follower(); f.Source != FromDisk || !f.Down || f.BehindBytes < 950<<10 || f.BehindBytes > 1050<<10 {
 			t.Errorf("the leader reports %+v", f)
@@ -153,7 +153,7 @@ func TestMemberThatWasDownGetsEntriesFromDisk(t *testing.T) {
 }
 
 func TestNewLeaderContinuesCatchUp(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.write(50)
 		h.lead.plan.Add(simfs.Fault{Op: simfs.OpRead, Hook: func(simfs.Op, string) { time.Sleep(5 * testTick) }})
 		h.late.restart()
@@ -170,8 +170,8 @@ func TestNewLeaderContinuesCatchUp(t *testing.T) {
 	})
 }
 
-func TestHoldsOutlastRestarts(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+func TestPinsOutlastRestarts(t *testing.T) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.write(50)
 		for _, m := range []*member{h.lead, h.other} {
 			m.crash(nil)
@@ -188,7 +188,7 @@ func TestHoldsOutlastRestarts(t *testing.T) {
 // A start keeps the whole last segment in memory, since another member may need it. A quiet member must not keep it
 // for ever.
 func TestStartDropsEntriesThatNobodyNeeds(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		for i := range 20 {
 			h.propose(h.lead, fmt.Sprint(i))
 		}
@@ -241,8 +241,8 @@ func TestDroppedEntriesAreFreed(t *testing.T) {
 	})
 }
 
-func TestHoldEndsAtTheCostOfASnapshot(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+func TestPinEndsAtTheCostOfASnapshot(t *testing.T) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.data.Store(500 << 10)
 		h.write(23)
 		h.wantFollower(FromDisk, "")
@@ -255,8 +255,8 @@ func TestHoldEndsAtTheCostOfASnapshot(t *testing.T) {
 	})
 }
 
-func TestHoldEndsAtTheRoomOnDisk(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+func TestPinEndsAtTheRoomOnDisk(t *testing.T) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		const room = 400 << 10
 		h.spare.Store(room)
 		largest := int64(0)
@@ -273,13 +273,13 @@ func TestHoldEndsAtTheRoomOnDisk(t *testing.T) {
 	})
 }
 
-func TestHoldEndsWithoutWrites(t *testing.T) {
+func TestPinEndsWithoutWrites(t *testing.T) {
 	for name, fill := range map[string]func(*holding){
 		"other files": func(h *holding) { h.spare.Store(100 << 10) },
 		"FreeHeld":    func(h *holding) { must.OK(h.t, h.lead.node.FreeHeld(1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			holdTest(t, func(t *testing.T, h *holding) {
+			pinTest(t, func(t *testing.T, h *holding) {
 				h.write(30)
 				fill(h)
 				h.awaitNothingHeld()
@@ -291,7 +291,7 @@ func TestHoldEndsWithoutWrites(t *testing.T) {
 
 // The entries that are written during a snapshot stay on disk, even if they are larger than the data.
 func TestOneSnapshotIsEnough(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.data.Store(0)
 		h.write(3)
 		h.awaitSnapshot(3 * testSecond)
@@ -308,7 +308,7 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 }
 
 func TestSnapshotThatOutgrowsTheDisk(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.spare.Store(0)
 		h.write(10)
 		h.awaitSnapshot(testSecond)
@@ -327,7 +327,7 @@ func TestSnapshotThatOutgrowsTheDisk(t *testing.T) {
 func TestUnreadableSegmentCostsOnlyASnapshot(t *testing.T) {
 	for _, name := range []string{"damaged", "error", "hangs"} {
 		t.Run(name, func(t *testing.T) {
-			holdTest(t, func(t *testing.T, h *holding) {
+			pinTest(t, func(t *testing.T, h *holding) {
 				h.write(50)
 				var reads atomic.Int32
 				mended := make(chan struct{})
@@ -360,7 +360,7 @@ func TestUnreadableSegmentCostsOnlyASnapshot(t *testing.T) {
 // A leader reads a bounded number of bytes ahead of a member, and does not wait for heartbeats to send them.
 func TestReadAheadIsBounded(t *testing.T) {
 	testenv.SkipLong(t)
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		for i := range 24 {
 			h.propose(h.lead, fmt.Sprint(i, strings.Repeat("x", 1<<20)))
 		}
@@ -396,8 +396,8 @@ func TestReadAheadIsBounded(t *testing.T) {
 }
 
 // Followers hold nothing while their leader announces the index 0.
-func TestLeaderWithoutHolds(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+func TestLeaderWithoutPins(t *testing.T) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.set(func() {
 			h.observe = func(m *raftpb.Message) {
 				if m.GetType() == raftpb.MsgHeartbeat {
@@ -414,7 +414,7 @@ func TestLeaderWithoutHolds(t *testing.T) {
 
 // If each read and flush takes 10 ms of virtual time, entries still flow much faster than 10 MB/s of writes.
 func TestEntriesFromDiskFlowFast(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		const megabytes = 20
 		for i := range megabytes {
 			h.propose(h.lead, fmt.Sprint(i, strings.Repeat("x", 1<<20)))
@@ -433,7 +433,7 @@ func TestEntriesFromDiskFlowFast(t *testing.T) {
 
 // The margin is used for a member that receives a snapshot, but not for one that is down.
 func TestMarginIsNotForMembersThatAreDown(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.spare.Store(2 << 20)
 		h.tune(func(cfg *Config) { cfg.DownMargin = 2 << 20 })
 		h.write(10)
@@ -445,7 +445,7 @@ func TestMarginIsNotForMembersThatAreDown(t *testing.T) {
 }
 
 func TestFreeHeldForDownSparesCatchUp(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.write(30)
 		must.OK(t, h.lead.node.FreeHeldForDown(1))
 		h.wantFollower(FromSnapshot, EndDisk)
@@ -459,7 +459,7 @@ func TestFreeHeldForDownSparesCatchUp(t *testing.T) {
 // A new leader does not know why entries are held. It keeps them for a member that answers, whatever their size.
 func TestNewLeaderKeepsBacklog(t *testing.T) {
 	for _, answers := range []bool{true, false} {
-		holdTest(t, func(t *testing.T, h *holding) {
+		pinTest(t, func(t *testing.T, h *holding) {
 			h.write(100)
 			old := h.lead
 			old.crash(nil)
@@ -480,8 +480,8 @@ func TestNewLeaderKeepsBacklog(t *testing.T) {
 	}
 }
 
-func TestSnapshotBytesLimitHoldsWithoutSpare(t *testing.T) {
-	holdTest(t, func(t *testing.T, h *holding) {
+func TestSnapshotBytesLimitPinsWithoutSpare(t *testing.T) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.tune(func(cfg *Config) { cfg.Spare = nil })
 		h.data.Store(0)
 		h.write(3)
@@ -498,7 +498,7 @@ func TestSnapshotBytesLimitHoldsWithoutSpare(t *testing.T) {
 	})
 }
 
-// A failure of the WAL is reported at once, also while the review of the holds waits for the disk.
+// A failure of the WAL is reported at once, also while the review of the pins waits for the disk.
 func TestFailureDoesNotWaitForTheReview(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hang, failed atomic.Bool
@@ -531,13 +531,13 @@ func TestFailureDoesNotWaitForTheReview(t *testing.T) {
 
 // A leader that keeps no applied entries still keeps those after a snapshot, until its receiver has them. The sender
 // of a snapshot may report its end before the receiver's acknowledgment arrives.
-func TestHoldOutlastsItsSnapshot(t *testing.T) {
-	t.Run("writes during the transfer", func(t *testing.T) { testHoldOutlastsItsSnapshot(t, 3) })
-	t.Run("writes only after it", func(t *testing.T) { testHoldOutlastsItsSnapshot(t, 0) })
+func TestPinOutlastsItsSnapshot(t *testing.T) {
+	t.Run("writes during the transfer", func(t *testing.T) { testPinOutlastsItsSnapshot(t, 3) })
+	t.Run("writes only after it", func(t *testing.T) { testPinOutlastsItsSnapshot(t, 0) })
 }
 
-func testHoldOutlastsItsSnapshot(t *testing.T, during int) {
-	holdTest(t, func(t *testing.T, h *holding) {
+func testPinOutlastsItsSnapshot(t *testing.T, during int) {
+	pinTest(t, func(t *testing.T, h *holding) {
 		h.tune(func(cfg *Config) { cfg.CatchUpEntries = 0 })
 		h.write(3)
 		h.awaitSnapshot(10 * testTick)

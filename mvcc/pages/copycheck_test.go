@@ -8,9 +8,9 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-// A bit of a page outside the leaves is wrong for a part of a sweep. No check looks at this bit, so only the witness
+// A bit of a page outside the leaves is wrong for a part of a sweep. No check looks at this bit, so only the copyCheck
 // can tell that the copy and the checks have seen different bytes.
-func TestWitness(t *testing.T) {
+func TestCopyCheck(t *testing.T) {
 	rng := newRand(t)
 	b, _ := scattered(t, rng, 200<<10, mixed(rng))
 	data := imageOf(t, b)

@@ -63,9 +63,9 @@ func (f *facts) decide() (*Source, error) {
 	if chosen != nil {
 		return chosen, f.check(chosen)
 	}
-	if serves, ok := errors.AsType[*Refusal](f.checkAlone()); ok && serves.Guard == guardServes && ListsChoices(err) {
+	if serves, ok := errors.AsType[*Refusal](f.checkAlone()); ok && serves.Rule == ruleServes && ListsChoices(err) {
 		// Members in containers stop only with an order, and the plan prints that only for a choice.
-		return nil, refuse(guardServes, "%v.\nWith --dry-run, you can already choose the data: %v", serves, err)
+		return nil, refuse(ruleServes, "%v.\nWith --dry-run, you can already choose the data: %v", serves, err)
 	}
 	err = f.withSurvivors(err)
 	if signs := f.signsOfOthers(nil); len(signs) > 0 && !f.force {
@@ -75,7 +75,7 @@ func (f *facts) decide() (*Source, error) {
 			// The choices describe both clusters.
 			o.sides = nil
 		}
-		err = refuse(o.guard, "%s: %s.%s\nGo on only if %s. The command asks you to confirm that after this step:\n%v",
+		err = refuse(o.rule, "%s: %s.%s\nGo on only if %s. The command asks you to confirm that after this step:\n%v",
 			o.reason, o.advice, indented(o.sides), o.unless, err)
 	}
 	return nil, cmp.Or(f.checkAlone(), err)
@@ -187,10 +187,10 @@ func (f *facts) gonePeers(chosen *Source) (gone []peer) {
 func checkUsable(s *Source) error {
 	switch {
 	case s.Empty && s.Index == 0:
-		return refuse(guardNoData, "%v has no data, so the new cluster would be empty: choose another source", s)
+		return refuse(ruleNoData, "%v has no data, so the new cluster would be empty: choose another source", s)
 	case s.Problem == "":
 	case s.Kind == Archive, s.members == nil, s.unopened:
-		return refuse(guardUnusable, "cannot use %v: %s.\n%s", s, s.Problem, waysAround(s, nil, []*Source{s}))
+		return refuse(ruleUnusable, "cannot use %v: %s.\n%s", s, s.Problem, waysAround(s, nil, []*Source{s}))
 	}
 	return nil
 }
@@ -201,9 +201,9 @@ func (f *facts) objectToData(s *Source) (all []objection) {
 	if f.pointInTime {
 		advice = "choose another time, revision or position"
 	}
-	add := func(g Guard, reason, unless string) {
+	add := func(g Rule, reason, unless string) {
 		all = append(all, objection{
-			guard:  g,
+			rule:   g,
 			reason: reason,
 			advice: advice,
 			unless: unless,
@@ -214,14 +214,14 @@ func (f *facts) objectToData(s *Source) (all []objection) {
 		if s.Problem != "" {
 			part = "the readable part"
 		}
-		add(guardNoData, fmt.Sprintf("%s of %v has no keys", part, s), "you want a cluster without keys")
+		add(ruleNoData, fmt.Sprintf("%s of %v has no keys", part, s), "you want a cluster without keys")
 	}
-	if slices.ContainsFunc(f.sources, func(witness *Source) bool { return witness.accuses(s) }) {
-		add(guardCorrupt, fmt.Sprintf("the alarm CORRUPT says that %v differs from the data of the other members", s),
+	if slices.ContainsFunc(f.sources, func(proof *Source) bool { return proof.accuses(s) }) {
+		add(ruleCorrupt, fmt.Sprintf("the alarm CORRUPT says that %v differs from the data of the other members", s),
 			"you have checked that its values are right")
 	}
 	if s.damage != nil {
-		add(guardUnusable, fmt.Sprintf("%v is damaged (%s)", s, s.Problem),
+		add(ruleUnusable, fmt.Sprintf("%v is damaged (%s)", s, s.Problem),
 			"there is no intact copy, and you will check the values, which the new cluster takes for correct")
 	}
 	return all
@@ -233,7 +233,7 @@ func objectToRemoval(chosen *Source) []objection {
 		return nil
 	}
 	return []objection{{
-		guard:  guardRemoved,
+		rule:   ruleRemoved,
 		reason: fmt.Sprintf("the member in %s was removed from its cluster, so its data are old", chosen.Path),
 		advice: "run the command on another machine",
 		unless: "no other machine has data",
@@ -280,14 +280,14 @@ func (f *facts) objectToQuorum(chosen *Source) []objection {
 	case !complete || f.undoes(chosen) || !majority(available, votersOf(f.membersOf(chosen))):
 	case settled || majority(available, votersOf(chosen.electors)):
 		return []objection{{
-			guard:  guardQuorum,
+			rule:   ruleQuorum,
 			reason: "the cluster can have a quorum again without a rebuild, and then loses nothing",
 			advice: "start " + names + ". To go back to an earlier state, choose it with --at, --rev or --use",
 			unless: "these members cannot start",
 		}}
 	case runs:
 		return []objection{{
-			guard:  guardQuorum,
+			rule:   ruleQuorum,
 			reason: "the last change of the members may be unfinished, and only a running member can know",
 			advice: "of " + names + ", stop those that run, and name their data directories with --from",
 			unless: "you give up the writes that only they have",
@@ -332,20 +332,20 @@ func (f *facts) checkNewest(chosen *Source) error {
 	best, found := newestPeer(f.peers, isNewer)
 	if !found {
 		if gone, found := newestPeer(f.gonePeers(chosen), isNewer); found {
-			return refuse(guardNewer, "%v has shown newer data than %v, and does not run now: start it again. "+
+			return refuse(ruleNewer, "%v has shown newer data than %v, and does not run now: start it again. "+
 				"Only if you give up its writes, restart this member instead", gone, chosen)
 		}
 		return f.checkSnapshotsElsewhere(chosen)
 	}
 	if best.peerInfo.Order != "" {
-		return refuse(guardNewer, "%v waits with an order, and its WAL is newer than %v: run `coordd rebuild --dry-run` "+
+		return refuse(ruleNewer, "%v waits with an order, and its WAL is newer than %v: run `coordd rebuild --dry-run` "+
 			"on its machine, and give all members the order that it prints", best, chosen)
 	}
 	if best.waits {
-		return refuse(guardNewer, "%v has damaged files, but its WAL is intact, and newer than %v: stop that member, and "+
+		return refuse(ruleNewer, "%v has damaged files, but its WAL is intact, and newer than %v: stop that member, and "+
 			"run `coordd rebuild` on its machine, or copy its directory to this one and add --from", best, chosen)
 	}
-	return refuse(guardNewer, "%v has newer data than %v: stop that member, and run `coordd rebuild` on its machine",
+	return refuse(ruleNewer, "%v has newer data than %v: stop that member, and run `coordd rebuild` on its machine",
 		best, chosen)
 }
 
@@ -375,7 +375,7 @@ func (f *facts) checkSnapshotsElsewhere(chosen *Source) error {
 	if holder.peerInfo == nil {
 		return nil
 	}
-	return refuse(guardNewer, "%v waits with an order, and its snapshot is newer than %v: run `coordd rebuild --dry-run` "+
+	return refuse(ruleNewer, "%v waits with an order, and its snapshot is newer than %v: run `coordd rebuild --dry-run` "+
 		"on its machine, and give all members the order that it prints. "+
 		"Only if you give up the writes in that snapshot, move it out of --backup-dir", holder, chosen)
 }

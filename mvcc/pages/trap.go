@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// Guard calls f, which reads a mapped file. It returns ErrDamaged for a fault, and for a panic that the bytes of the
-// file can explain. Any other panic is a bug, and continues: a member must not give up an intact file because of it.
-// Guard does not cover goroutines that f starts.
-func Guard(f func() error) (err error) {
+// TrapFaults calls f, which reads a mapped file. It returns ErrDamaged for a fault, and for a panic that the bytes of
+// the file can explain. Any other panic is a bug, and continues: a member must not give up an intact file because of
+// it. TrapFaults does not cover goroutines that f starts.
+func TrapFaults(f func() error) (err error) {
 	// The file may have become shorter since it was mapped.
 	before := debug.SetPanicOnFault(true)
 	returned := false
 	defer func() {
 		debug.SetPanicOnFault(before)
-		// Guard runs for each row, and recover costs time.
+		// TrapFaults runs for each row, and recover costs time.
 		if returned {
 			return
 		}

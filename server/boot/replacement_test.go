@@ -57,7 +57,7 @@ func TestAutoRejoinWaitsForTheLeader(t *testing.T) {
 		former := splitbrain.Former{Identity: splitbrain.Identity{Member: 2, Cluster: 7, Others: []string{"http://m1:2380"}}}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if _, err := newApplicant(cfg, former, autoRejoin{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := newReplacement(cfg, former, autoRejoin{}, errors.New("damage")).run(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("the member has not waited: %v", err)
 		}
 		if !strings.Contains(waits, text) {
@@ -85,7 +85,7 @@ func TestDamagedMemberOfCopyAvoidsItsSource(t *testing.T) {
 	cfg.InitialCluster = "source=" + ofSource
 	cfg.Network = admittingCopy{predecessor: p}
 	self := splitbrain.Identity{Member: 2, Cluster: 7, Others: []string{taken}}
-	a := newApplicant(cfg, splitbrain.Former{Identity: self, Predecessor: p}, autoRejoin{}, errors.New("damage"))
+	a := newReplacement(cfg, splitbrain.Former{Identity: self, Predecessor: p}, autoRejoin{}, errors.New("damage"))
 	others := a.addresses(t.Context())
 	if len(others) != 1 || others[0].URL != taken {
 		t.Errorf("the member asks at %v", others)
@@ -100,9 +100,9 @@ func TestDamagedMemberOfCopyAvoidsItsSource(t *testing.T) {
 }
 
 // A question does not outlast its caller if the disk hangs.
-func TestApplicantWithHangingDisk(t *testing.T) {
+func TestReplacementWithHangingDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &applicant{readWAL: func() <-chan struct{} { return nil }}
+		a := &replacement{readWAL: func() <-chan struct{} { return nil }}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := a.answer(ctx, nil); status.Code(err) != codes.DeadlineExceeded {

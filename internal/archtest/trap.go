@@ -16,7 +16,7 @@ const (
 	bboltPath  = "go.etcd.io/bbolt"
 )
 
-// stubs declare what guardRule must know of other modules. That of bbolt has the methods and fields that do not read
+// stubs declare what trapRule must know of other modules. That of bbolt has the methods and fields that do not read
 // the memory map. Any other one counts as an access.
 var stubs = map[string]string{
 	bboltPath: `package bbolt
@@ -32,8 +32,8 @@ var stubs = map[string]string{
 		func (*Pointer[T]) Load() *T; func (*Pointer[T]) Swap(*T) *T`,
 }
 
-// wrappedIn names the only function that may make a call of bbolt for which a guard is not enough. These calls keep
-// locks after a fault, or read the memory map on a goroutine of their own.
+// wrappedIn names the only function that may make a call of bbolt for which a fault trap is not enough. These calls
+// keep locks after a fault, or read the memory map on a goroutine of their own.
 var wrappedIn = map[string]string{
 	"Open":   "openBolt",
 	"Begin":  "dataFile.beginTx",
@@ -50,28 +50,28 @@ var mappedTypes = []string{"page", "branchElement", "leafElement", "bucketRecord
 // copiers are the functions whose results are never a part of the memory map.
 var copiers = []string{"Clone", "append", "copy", "fetchFrom", "freelistCommit"}
 
-// unmapped are the functions that use mappedTypes or File.data but need no guard, with the reason.
+// unmapped are the functions that use mappedTypes or File.data but need no fault trap, with the reason.
 var unmapped = map[string]string{
 	"DeclaredSize":       "its caller has read the bytes with a system call",
 	"EmptyFile":          "it builds new pages in memory",
 	"LastCommit":         "it opens the file without a memory map",
 	"Sweep.readPiece":    "a piece is read with a system call",
 	"Sweep.usePiece":     "a piece is read with a system call",
-	"Walk.WriteFreelist": "it writes new pages, which it has built under a guard",
+	"Walk.WriteFreelist": "it writes new pages, which it has built under a trap",
 	"planner.eachRun":    "it passes addresses to madvise, which returns an error instead of a fault",
 }
 
-const guardReason = "if the data file is cut or the disk fails, a read of its memory map outside pages.Guard ends the process"
+const trapReason = "if the data file is cut or the disk fails, a read of its memory map outside pages.TrapFaults ends the process"
 
-// guardRule reports reads of the data file's memory map that may run outside pages.Guard.
+// trapRule reports reads of the data file's memory map that may run outside pages.TrapFaults.
 //
-// A function needs a guard if it calls bbolt, reads a page, or refers to a function that needs a guard. References in
-// an argument of Guard do not count. Nor do those in an argument of a function that passes it only to Guard. No
-// goroutine and no exported function of package backend may need a guard.
-func guardRule(exceptions map[string]string) rule {
+// A function needs a fault trap if it calls bbolt, reads a page, or refers to a function that needs a fault trap.
+// References in an argument of TrapFaults do not count. Nor do those in an argument of a function that passes it only
+// to TrapFaults. No goroutine and no exported function of package backend may need a fault trap.
+func trapRule(exceptions map[string]string) rule {
 	return func(t *Tree, report func(Finding)) {
 		reportOtherMaps(t, report)
-		g := newGuardGraph(t, exceptions)
+		g := newTrapGraph(t, exceptions)
 		for g.build() {
 		}
 		for _, f := range g.findings {
@@ -80,19 +80,19 @@ func guardRule(exceptions map[string]string) rule {
 		used := map[string]bool{}
 		for _, root := range g.roots {
 			if chain := g.access(root, used, map[*caller]bool{}); chain != nil {
-				report(g.finding(root.pos, "no guard for "+strings.Join(chain, " → "), "call it in a function that you pass to pages.Guard"))
+				report(g.finding(root.pos, "no trap for "+strings.Join(chain, " → "), "call it in a function that you pass to pages.TrapFaults"))
 			}
 		}
 		for name := range exceptions {
 			if !used[name] {
-				report(Finding{"internal/archtest/guard.go", 0, "guard", "unneeded exception for " + name,
+				report(Finding{"internal/archtest/trap.go", 0, "trap", "unneeded exception for " + name,
 					"unneeded exceptions hide the others", "remove it from unmapped"})
 			}
 		}
 	}
 }
 
-// reportOtherMaps reports uses of bbolt and of mmap in packages that guardRule does not follow.
+// reportOtherMaps reports uses of bbolt and of mmap in packages that trapRule does not follow.
 func reportOtherMaps(t *Tree, report func(Finding)) {
 	for _, f := range t.files {
 		if !t.product(f) || f.dir == pagesDir {
@@ -100,7 +100,7 @@ func reportOtherMaps(t *Tree, report func(Finding)) {
 		}
 		f.uses(func(pkg, name string, pos token.Pos) {
 			if pkg == bboltPath && f.dir != backendDir || strings.HasPrefix(name, "Mmap") {
-				report(Finding{f.path, t.line(pos), "guard", "uses " + path.Base(pkg) + "." + name, guardReason, "use package " + backendDir})
+				report(Finding{f.path, t.line(pos), "trap", "uses " + path.Base(pkg) + "." + name, trapReason, "use package " + backendDir})
 			}
 		})
 	}
@@ -115,30 +115,30 @@ type caller struct {
 	refs     []types.Object // outside of guards
 }
 
-// guardGraph has the references between the functions of the packages backend and pages.
-type guardGraph struct {
+// trapGraph has the references between the functions of the packages backend and pages.
+type trapGraph struct {
 	tree     *Tree
 	info     types.Info
 	packages map[string]*types.Package
 	decls    []*ast.FuncDecl
 	unmapped map[string]string
-	guarded  map[types.Object]bool // parameters whose arguments run under a guard
+	trapped  map[types.Object]bool // parameters whose arguments run under a fault trap
 
 	// Each call of build replaces these fields.
 	callers map[types.Object]*caller
-	roots   []*caller // these must not need a guard
-	// exposed records for each used object whether some use has no guard.
+	roots   []*caller // these must not need a fault trap
+	// exposed records for each used object whether some use has no fault trap.
 	exposed  map[types.Object]bool
 	findings []Finding
 }
 
-// newGuardGraph resolves the names in both packages. It ignores errors, since most imports are unknown.
-func newGuardGraph(t *Tree, unmapped map[string]string) *guardGraph {
-	g := &guardGraph{
+// newTrapGraph resolves the names in both packages. It ignores errors, since most imports are unknown.
+func newTrapGraph(t *Tree, unmapped map[string]string) *trapGraph {
+	g := &trapGraph{
 		tree:     t,
 		unmapped: unmapped,
 		packages: map[string]*types.Package{},
-		guarded:  map[types.Object]bool{},
+		trapped:  map[types.Object]bool{},
 		info: types.Info{
 			Types: map[ast.Expr]types.TypeAndValue{},
 			Defs:  map[*ast.Ident]types.Object{},
@@ -168,22 +168,22 @@ func newGuardGraph(t *Tree, unmapped map[string]string) *guardGraph {
 		}
 		g.packages[module+"/"+dir], _ = config.Check(dir, t.fset, files, &g.info)
 	}
-	if guard, ok := g.packages[module+"/"+pagesDir].Scope().Lookup("Guard").(*types.Func); ok {
-		g.guarded[guard.Signature().Params().At(0)] = true
+	if trap, ok := g.packages[module+"/"+pagesDir].Scope().Lookup("TrapFaults").(*types.Func); ok {
+		g.trapped[trap.Signature().Params().At(0)] = true
 	}
 	return g
 }
 
 // Import implements [types.Importer].
-func (g *guardGraph) Import(name string) (*types.Package, error) {
+func (g *trapGraph) Import(name string) (*types.Package, error) {
 	if p := g.packages[name]; p != nil {
 		return p, nil
 	}
 	return nil, fmt.Errorf("no stub of %s", name)
 }
 
-// build collects the references, and reports whether it has found more parameters that run under a guard.
-func (g *guardGraph) build() (more bool) {
+// build collects the references, and reports whether it has found more parameters that run under a fault trap.
+func (g *trapGraph) build() (more bool) {
 	g.callers = map[types.Object]*caller{}
 	g.exposed = map[types.Object]bool{}
 	g.roots = nil
@@ -199,8 +199,8 @@ func (g *guardGraph) build() (more bool) {
 	for _, d := range g.decls {
 		for p := range g.info.Defs[d.Name].(*types.Func).Signature().Params().Variables() {
 			_, isFunc := p.Type().Underlying().(*types.Signature)
-			if exposed, used := g.exposed[p]; isFunc && used && !exposed && !g.guarded[p] {
-				g.guarded[p] = true
+			if exposed, used := g.exposed[p]; isFunc && used && !exposed && !g.trapped[p] {
+				g.trapped[p] = true
 				more = true
 			}
 		}
@@ -208,7 +208,7 @@ func (g *guardGraph) build() (more bool) {
 	return more
 }
 
-func (g *guardGraph) caller(o types.Object) *caller {
+func (g *trapGraph) caller(o types.Object) *caller {
 	if g.callers[o] == nil {
 		g.callers[o] = &caller{name: strings.TrimPrefix(receiverOf(o)+"."+o.Name(), "."), pos: o.Pos()}
 	}
@@ -217,7 +217,7 @@ func (g *guardGraph) caller(o types.Object) *caller {
 
 // access returns the names on a path from c to an access of the memory map, or nil. It notes the exceptions that it
 // used.
-func (g *guardGraph) access(c *caller, used map[string]bool, seen map[*caller]bool) (chain []string) {
+func (g *trapGraph) access(c *caller, used map[string]bool, seen map[*caller]bool) (chain []string) {
 	if c == nil || seen[c] {
 		return nil
 	}
@@ -237,9 +237,9 @@ func (g *guardGraph) access(c *caller, used map[string]bool, seen map[*caller]bo
 	return append([]string{c.name}, chain...)
 }
 
-func (g *guardGraph) finding(pos token.Pos, what, do string) Finding {
+func (g *trapGraph) finding(pos token.Pos, what, do string) Finding {
 	at := g.tree.fset.Position(pos)
-	return Finding{at.Filename, at.Line, "guard", what, guardReason, do}
+	return Finding{at.Filename, at.Line, "trap", what, trapReason, do}
 }
 
 // receiverOf returns the name of the type of which o is a method, or "".

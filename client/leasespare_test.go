@@ -14,7 +14,7 @@ import (
 )
 
 // The balancer has not noticed the fault yet, and leads further streams to the member that hangs.
-func TestSessionOutlivesStrayRivals(t *testing.T) {
+func TestSessionOutlivesStraySpares(t *testing.T) {
 	testenv.SkipLong(t)
 	for strays := range 7 {
 		t.Run(fmt.Sprint(strays), func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestSessionOutlivesStrayRivals(t *testing.T) {
 	}
 }
 
-func TestRivalsBecomeRare(t *testing.T) {
+func TestSparesBecomeRare(t *testing.T) {
 	withBalancer(t, func(b *balancer) {
 		c := b.client(1)
 		<-c.KeepAlive(b.t.Context(), client.LeaseID(must.Get(c.Grant(b.t.Context(), 3))(b.t).ID)).Renewed()

@@ -6,12 +6,12 @@ import (
 	"slices"
 )
 
-// scope visits a part of a function for a guardGraph.
+// scope visits a part of a function for a trapGraph.
 type scope struct {
-	g        *guardGraph
+	g        *trapGraph
 	function string   // the declaration around it
-	caller   *caller  // gets the references; nil under a guard
-	closure  ast.Node // the function around it that runs under a guard or may do so; nil if there is none
+	caller   *caller  // gets the references; nil under a fault trap
+	closure  ast.Node // the function around it that runs under a fault trap or may do so; nil if there is none
 }
 
 // Visit implements [ast.Visitor].
@@ -41,7 +41,7 @@ func (s scope) Visit(n ast.Node) ast.Visitor {
 	return s
 }
 
-// goroutine returns the scope of a new goroutine, which no guard around it covers.
+// goroutine returns the scope of a new goroutine, which no fault trap around it covers.
 func (s scope) goroutine(at ast.Node) scope {
 	s.caller = &caller{name: "a goroutine of " + s.function, pos: at.Pos()}
 	s.closure = nil
@@ -55,11 +55,11 @@ func (s scope) call(call *ast.CallExpr) {
 	f, _ := s.g.info.Uses[name].(*types.Func)
 	for i, arg := range call.Args {
 		inner := s
-		_, evaluated := arg.(*ast.CallExpr) // that happens before the guard begins
+		_, evaluated := arg.(*ast.CallExpr) // that happens before the fault trap begins
 		switch {
 		case name != nil && (name.Name == "Go" || name.Name == "AfterFunc"):
 			inner = s.goroutine(arg)
-		case f != nil && !evaluated && i < f.Signature().Params().Len() && s.g.guarded[f.Signature().Params().At(i)]:
+		case f != nil && !evaluated && i < f.Signature().Params().Len() && s.g.trapped[f.Signature().Params().At(i)]:
 			inner.caller = nil
 			inner.closure = arg
 		}
@@ -67,7 +67,7 @@ func (s scope) call(call *ast.CallExpr) {
 	}
 }
 
-// assign lets a variable stand for the function that it gets, and reports bytes that leave a guard.
+// assign lets a variable stand for the function that it gets, and reports bytes that leave a fault trap.
 func (s scope) assign(a *ast.AssignStmt) {
 	for i, left := range a.Lhs {
 		right, inner := a.Rhs[min(i, len(a.Rhs)-1)], s
@@ -98,14 +98,14 @@ func (s scope) checkEscape(left, right ast.Expr) {
 	if call, ok := right.(*ast.CallExpr); ok && lastName(call.Fun) != nil && slices.Contains(copiers, lastName(call.Fun).Name) {
 		return
 	}
-	s.g.findings = append(s.g.findings, s.g.finding(left.Pos(), types.ExprString(left)+" may take mapped bytes out of a guard",
+	s.g.findings = append(s.g.findings, s.g.finding(left.Pos(), types.ExprString(left)+" may take mapped bytes out of a trap",
 		"assign a copy, or add a function that returns one to copiers"))
 }
 
 func (s scope) callBbolt(method *ast.Ident) {
 	s.access("bbolt's " + method.Name)
 	if only, ok := wrappedIn[method.Name]; ok && only != s.function {
-		s.g.findings = append(s.g.findings, s.g.finding(method.Pos(), "a guard is not enough for bbolt's "+method.Name,
+		s.g.findings = append(s.g.findings, s.g.finding(method.Pos(), "a trap is not enough for bbolt's "+method.Name,
 			"use the functions in "+backendDir+"/bolt.go"))
 	}
 }

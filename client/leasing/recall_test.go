@@ -34,7 +34,7 @@ func TestDeleteAtFullQuota(t *testing.T) {
 				a, _ := w.party()
 				b, _ := w.party()
 				must.Get(a.Put(w.ctx, "log", "v"))(w)
-				w.hold(a, "log")
+				w.leasedKey(a, "log")
 				fill(w)
 				if _, err := b.Put(w.ctx, "log", "w"); !errors.Is(err, errs.ErrNoSpace) || !a.Holds("log") {
 					w.Fatalf("a put must fail and leave the hold: %v", err)
@@ -49,12 +49,12 @@ func TestDeleteAtFullQuota(t *testing.T) {
 	}
 }
 
-func TestBellWaitsForHolderThatIsCutOff(t *testing.T) {
+func TestRecallKeyWaitsForHolderThatIsCutOff(t *testing.T) {
 	run(t, func(w *world) {
 		a, cc := w.party()
 		b, _ := w.party()
-		for range 2 { // the next lease has a bell, too
-			w.hold(a, "log")
+		for range 2 { // the next lease has a recall key, too
+			w.leasedKey(a, "log")
 			w.fillPrefix()
 			cc.cut()
 			must.Get(b.Delete(w.ctx, "log"))(w)
@@ -68,7 +68,7 @@ func TestBellWaitsForHolderThatIsCutOff(t *testing.T) {
 	})
 }
 
-func TestHolderWithoutBell(t *testing.T) {
+func TestHolderWithoutRecallKey(t *testing.T) {
 	run(t, func(w *world) {
 		b, _ := w.party()
 		lease := must.Get(w.plain.Grant(w.ctx, 600))(w)
@@ -103,7 +103,7 @@ func (w *world) login(name string) *client.Client {
 	return c
 }
 
-func TestBellsWithPermissions(t *testing.T) {
+func TestRecallKeysWithPermissions(t *testing.T) {
 	run(t, func(w *world) {
 		testnode.AwaitLeaseLevel(w, w.plain)
 		must.Get(w.plain.Users().Add(w.ctx, "root", "p"))(w)
@@ -111,7 +111,7 @@ func TestBellsWithPermissions(t *testing.T) {
 		must.Get(w.plain.Users().Enable(w.ctx))(w)
 		w.plain = w.login("root")
 		a, b, narrow := w.user("a", "l"), w.user("b", "l"), w.user("narrow", "log", prefix+"log")
-		w.hold(a, "log1")
+		w.leasedKey(a, "log1")
 		if w.want(narrow, "log2", ""); !narrow.Holds("log2") {
 			w.Fatal("a user who may not create a bell holds no key")
 		}
@@ -128,7 +128,7 @@ func TestWriteAppliedDespiteNoSpace(t *testing.T) {
 	run(t, func(w *world) {
 		a, cc := w.party()
 		must.Get(a.Put(w.ctx, "log", "old"))(w)
-		w.hold(a, "log")
+		w.leasedKey(a, "log")
 		cc.fates(func(method string, _ any) fate {
 			if method == txn {
 				return overQuota

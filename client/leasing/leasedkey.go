@@ -15,12 +15,12 @@ import (
 // revoked is the value of a leasing key whose holder should give it up.
 const revoked = protocol.LeasingRevoke
 
-// hold is a key that this KV holds.
-type hold struct {
+// leasedKey is a key that this KV holds.
+type leasedKey struct {
 	key     string
 	session *session
 	rev     int64              // create revision of the leasing key
-	stop    context.CancelFunc // makes the goroutine of guard give up the key
+	stop    context.CancelFunc // makes the goroutine of keep give up the key
 
 	// KV.mu guards the fields below.
 
@@ -67,12 +67,12 @@ func (kv *KV) tryHold(key string) <-chan struct{} {
 func (kv *KV) acquire(s *session, key string) {
 	free := []client.Cmp{client.KeyMissing(kv.leasing(key)), client.LeaseOf(key).Equal(0)}
 	put, get := client.OpPut(kv.leasing(key), "", client.WithLease(s.lease)), client.OpGet(key)
-	r, err := kv.c.Txn(s.ctx).If(free...).Then(put, get, kv.createBell(s)).Commit()
+	r, err := kv.c.Txn(s.ctx).If(free...).Then(put, get, kv.createRecallKey(s)).Commit()
 	if errors.Is(err, errs.ErrPermissionDenied) {
-		// A user with rights to only a part of the leasing prefix holds keys without a bell.
+		// A user with rights to only a part of the leasing prefix holds keys without a recall key.
 		r, err = kv.c.Txn(s.ctx).If(free...).Then(put, get).Commit()
 	} else if err == nil && r.Succeeded && r.Responses[2].GetResponseTxn().GetSucceeded() {
-		kv.wg.Go(func() { kv.answerBell(s, r.Header.Revision) })
+		kv.wg.Go(func() { kv.answerRecall(s, r.Header.Revision) })
 	}
 	if errors.Is(err, client.ErrUnknownOutcome) {
 		s.end() // see the package comment
@@ -89,7 +89,7 @@ func (kv *KV) acquire(s *session, key string) {
 		return // the lease of s has ended
 	}
 	ctx, stop := context.WithCancel(s.ctx)
-	h := &hold{
+	h := &leasedKey{
 		key:     key,
 		session: s,
 		rev:     r.Header.Revision,
@@ -100,11 +100,11 @@ func (kv *KV) acquire(s *session, key string) {
 		h.pair = kvs[0]
 	}
 	kv.held[key] = h
-	kv.wg.Go(func() { kv.guard(ctx, h) })
+	kv.wg.Go(func() { kv.keep(ctx, h) })
 }
 
-// guard gives up a key when others ask for it, when it is lost, or when ctx ends.
-func (kv *KV) guard(ctx context.Context, h *hold) {
+// keep gives up a key when others ask for it, when it is lost, or when ctx ends.
+func (kv *KV) keep(ctx context.Context, h *leasedKey) {
 	defer h.stop()
 	gone := kv.waitAsked(ctx, kv.leasing(h.key), h.rev)
 	kv.mu.Lock()
@@ -135,8 +135,8 @@ func (kv *KV) waitAsked(ctx context.Context, leasing string, rev int64) (gone bo
 	return false // not reached, since All ends with an error
 }
 
-// dropLocked removes a held key from memory. The goroutine of guard then gives it up.
-func (kv *KV) dropLocked(h *hold) {
+// dropLocked removes a held key from memory. The goroutine of keep then gives it up.
+func (kv *KV) dropLocked(h *leasedKey) {
 	h.stop()
 	if kv.held[h.key] == h {
 		delete(kv.held, h.key)

@@ -30,8 +30,8 @@ import (
 	"github.com/coordd/coordd/wal"
 )
 
-// applicant is a member with damaged files that asks its cluster to replace it.
-type applicant struct {
+// replacement is a member with damaged files that asks its cluster to replace it.
+type replacement struct {
 	Config
 	former splitbrain.Former
 	damage error
@@ -50,8 +50,8 @@ var errAlone = errors.New(`it knows no other member; keep its files, and see "A 
 // final is a reason for which the member will never be admitted.
 type final struct{ error }
 
-func newApplicant(cfg Config, former splitbrain.Former, stored autoRejoin, damage error) *applicant {
-	a := &applicant{
+func newReplacement(cfg Config, former splitbrain.Former, stored autoRejoin, damage error) *replacement {
+	a := &replacement{
 		Config: cfg,
 		former: former,
 		damage: damage,
@@ -73,7 +73,7 @@ func newApplicant(cfg Config, former splitbrain.Former, stored autoRejoin, damag
 }
 
 // run returns when the cluster has replaced the member, and that is stored. Meanwhile it answers on the peer listeners.
-func (a *applicant) run(ctx context.Context) (_ autoRejoin, err error) {
+func (a *replacement) run(ctx context.Context) (_ autoRejoin, err error) {
 	stop := a.Network.Answer(a.answer)
 	defer func() { err = errors.Join(err, stop()) }()
 	reminders := &rate.Sometimes{Interval: 30 * time.Second}
@@ -110,7 +110,7 @@ func (a *applicant) run(ctx context.Context) (_ autoRejoin, err error) {
 
 // answer shows the leader that the new id is at the address of the old one. Members without data get no answer, since
 // they must not count this one among the founders of a cluster.
-func (a *applicant) answer(ctx context.Context, _ *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+func (a *replacement) answer(ctx context.Context, _ *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	id := a.asking.Load()
 	if id == 0 {
 		select {
@@ -128,7 +128,7 @@ func (a *applicant) answer(ctx context.Context, _ *peerpb.FoundRequest) (*peerpb
 
 // describeWAL returns the error that says that the files are damaged. If the WAL is intact, a detail has its last
 // entry, from which `coordd rebuild` on another machine learns whether it would lose writes.
-func (a *applicant) describeWAL() error {
+func (a *replacement) describeWAL() error {
 	refusal := errcode.Status(codes.Unavailable, advice.Errorf(advice.WaitsWithDamage, "it has data, which are damaged"))
 	log, err := wal.Read(a.Dir.FS, a.Dir.WALDir())
 	if err != nil || len(log.Entries) == 0 {
@@ -149,7 +149,7 @@ func (a *applicant) describeWAL() error {
 }
 
 // addresses returns where other members may be. The settings of a member that was alone may list members of the past.
-func (a *applicant) addresses(ctx context.Context) []ask.Address {
+func (a *replacement) addresses(ctx context.Context) []ask.Address {
 	callers, _ := a.Network.LastCaller()
 	all := map[string]ask.Address{}
 	urls := slices.Concat(a.former.Others, callers)
@@ -179,19 +179,19 @@ func (a *applicant) addresses(ctx context.Context) []ask.Address {
 }
 
 // belongsToSource reports whether the member's cluster is a copy, and url an address of its source.
-func (a *applicant) belongsToSource(url string) bool {
+func (a *replacement) belongsToSource(url string) bool {
 	others := []*rpcpb.Member{{PeerURLs: a.former.Others}}
 	return splitbrain.BelongsToSource(&peerpb.InfoResponse{Members: others, Predecessor: a.former.Predecessor}, url)
 }
 
 // added reports whether the cluster confirms that it lists the new id. It asks only once.
-func (a *applicant) added(ctx context.Context) bool {
+func (a *replacement) added(ctx context.Context) bool {
 	peerInfo, err := a.confirmed(ctx, a.addresses(ctx))
 	return err == nil && listed(peerInfo, a.state.New) != nil
 }
 
 // round applies to the leader of the cluster, if a quorum confirms one.
-func (a *applicant) round(ctx context.Context, others []ask.Address) error {
+func (a *replacement) round(ctx context.Context, others []ask.Address) error {
 	peerInfo, err := a.confirmed(ctx, others)
 	if err != nil {
 		return err
@@ -200,7 +200,7 @@ func (a *applicant) round(ctx context.Context, others []ask.Address) error {
 }
 
 // confirmed returns the peer info of a member of the cluster whose leader is confirmed by a quorum.
-func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerpb.InfoResponse, error) {
+func (a *replacement) confirmed(ctx context.Context, others []ask.Address) (*peerpb.InfoResponse, error) {
 	var reasons []string
 	limit := max(2*a.ElectionTimeout, time.Second)
 	for _, got := range ask.All(ctx, limit, others, func(ctx context.Context, to ask.Address) (*peerpb.InfoResponse, error) {
@@ -223,7 +223,7 @@ func (a *applicant) confirmed(ctx context.Context, others []ask.Address) (*peerp
 }
 
 // apply asks the leader in a confirmed peer info to replace the member.
-func (a *applicant) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) error {
+func (a *replacement) apply(ctx context.Context, peerInfo *peerpb.InfoResponse) error {
 	old, next, leader := listed(peerInfo, a.state.Old), listed(peerInfo, a.state.New), listed(peerInfo, member.ID(peerInfo.Leader))
 	switch err := member.CheckVersion(a.Version, peerInfo.ClusterVersion); {
 	case err != nil:

@@ -21,12 +21,12 @@ import (
 )
 
 // A long reason still arrives, even if the cut divides a character.
-func TestLobbyCutsItsReason(t *testing.T) {
+func TestStartupServerCutsItsReason(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, begin := NewLobby(nil), strings.Repeat("x", maxReason-1)
+	l, begin := NewStartupServer(nil), strings.Repeat("x", maxReason-1)
 	l.Reason = func() string { return begin + strings.Repeat("é", 1<<20) }
 	l.Serve(ln)
 	defer l.Close()
@@ -37,9 +37,9 @@ func TestLobbyCutsItsReason(t *testing.T) {
 }
 
 // Doctor learns that a member waits with damaged files, even if its WAL is unreadable.
-func TestLobbyPassesOnTheKindOfItsWait(t *testing.T) {
+func TestStartupServerPassesOnTheKindOfItsWait(t *testing.T) {
 	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
-	l := NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	l := NewStartupServer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 		return nil, errcode.Status(codes.Unavailable, advice.Errorf(advice.WaitsWithDamage, "any words")).Err()
 	})
 	l.Serve(ln)
@@ -51,13 +51,13 @@ func TestLobbyPassesOnTheKindOfItsWait(t *testing.T) {
 }
 
 // A member without a cluster answers only the question who it is.
-func TestLobby(t *testing.T) {
+func TestStartupServer(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	url := "http://" + ln.Addr().String()
-	l := NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	l := NewStartupServer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 		return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: 5}}, nil
 	})
 	l.Serve(ln)
@@ -95,9 +95,9 @@ func TestLobby(t *testing.T) {
 }
 
 // Doctor still gets the reason of a member whose disk hangs while it reads its WAL.
-func TestLobbyWithHangingDisk(t *testing.T) {
+func TestStartupServerWithHangingDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hangs := lobbyHandler{found: func(ctx context.Context, _ *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+		hangs := startupHandler{found: func(ctx context.Context, _ *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}}

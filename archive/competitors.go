@@ -20,21 +20,21 @@ const (
 	Ignored
 )
 
-// Rival is another timeline that has a newest state.
-type Rival struct {
+// Competitor is another timeline that has a newest state.
+type Competitor struct {
 	End        Position
 	LastChange time.Time
 	Kinship    Kinship
 }
 
-// rivalsOf returns the rivals of a window that can be restored, in the order in which they have begun. A long list
-// keeps its beginning, because after many empty starts, the first rival has the data.
-func (c *Catalog) rivalsOf(own *Window) (all []Rival) {
+// competitorsOf returns the competitors of a window that can be restored, in the order in which they have begun. A long
+// list keeps its beginning, because after many empty starts, the first competitor has the data.
+func (c *Catalog) competitorsOf(own *Window) (all []Competitor) {
 	for _, w := range c.ends() {
 		if w == own || len(w.Snapshots) == 0 {
 			continue
 		}
-		all = append(all, Rival{
+		all = append(all, Competitor{
 			End:        w.End(),
 			LastChange: Later(w.Since(), w.LastChange()),
 			Kinship:    c.kinship(c.cluster(own.End().Origin), c.cluster(w.End().Origin)),

@@ -11,24 +11,24 @@ import (
 	"github.com/coordd/coordd/client"
 )
 
-// bellTimeout is how long a deletion waits for a holder without a bell. Another KV may just have rung it.
-const bellTimeout = 3 * time.Second
+// recallTimeout is how long a deletion waits for a holder without a recall key. Another KV may just have deleted it.
+const recallTimeout = 3 * time.Second
 
-// bell returns the key whose deletion asks the holder with a lease to give up all its keys.
-func (kv *KV) bell(lease client.LeaseID) string {
+// recallKey returns the key whose deletion asks the holder with a lease to give up all its keys.
+func (kv *KV) recallKey(lease client.LeaseID) string {
 	return kv.leasing(fmt.Sprintf("\x00bell-%x", int64(lease)))
 }
 
-// createBell returns a transaction that succeeds if it creates the bell of a session.
-func (kv *KV) createBell(s *session) client.Op {
-	bell := kv.bell(s.lease)
-	put := client.OpPut(bell, "", client.WithLease(s.lease))
-	return client.OpTxn([]client.Cmp{client.KeyMissing(bell)}, []client.Op{put}, nil)
+// createRecallKey returns a transaction that succeeds if it creates the recall key of a session.
+func (kv *KV) createRecallKey(s *session) client.Op {
+	recallKey := kv.recallKey(s.lease)
+	put := client.OpPut(recallKey, "", client.WithLease(s.lease))
+	return client.OpTxn([]client.Cmp{client.KeyMissing(recallKey)}, []client.Op{put}, nil)
 }
 
-// answerBell ends a session when its bell, which was created at revision rev, changes.
-func (kv *KV) answerBell(s *session, rev int64) {
-	kv.waitAsked(s.ctx, kv.bell(s.lease), rev)
+// answerRecall ends a session when its recall key, which was created at revision rev, changes.
+func (kv *KV) answerRecall(s *session, rev int64) {
+	kv.waitAsked(s.ctx, kv.recallKey(s.lease), rev)
 	kv.mu.Lock()
 	defer kv.mu.Unlock()
 	if kv.session != s || s.ctx.Err() != nil {
@@ -40,8 +40,9 @@ func (kv *KV) answerBell(s *session, rev int64) {
 	}
 }
 
-// ringAndWait is like askAndWait, but needs no space. If a holder has no bell and keeps its key, the error wraps noSpace.
-func (kv *KV) ringAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int64, noSpace error) error {
+// recallAndWait is like askAndWait, but needs no space. If a holder has no recall key and keeps its key, the error
+// wraps noSpace.
+func (kv *KV) recallAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, rev int64, noSpace error) error {
 	holders := map[client.LeaseID]bool{}
 	for _, pair := range found {
 		if string(pair.Value) != revoked {
@@ -50,7 +51,7 @@ func (kv *KV) ringAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, 
 	}
 	allAsked := true
 	for lease := range holders {
-		r, err := kv.c.Delete(ctx, kv.bell(lease))
+		r, err := kv.c.Delete(ctx, kv.recallKey(lease))
 		if errors.Is(err, client.ErrUnknownOutcome) && ctx.Err() == nil {
 			return nil // the next attempt reads the leasing keys again
 		}
@@ -65,7 +66,7 @@ func (kv *KV) ringAndWait(ctx context.Context, found map[string]*kvpb.KeyValue, 
 	cause := fmt.Errorf("at a full quota, the holder cannot be asked if it uses etcd's client, "+
 		"or if one of the two users may write only a part of %q. Stop the holder's program, or make room first; "+
 		"do not revoke its lease while it runs, or it may read old values: %w", kv.prefix, noSpace)
-	limited, cancel := context.WithTimeoutCause(ctx, bellTimeout, cause)
+	limited, cancel := context.WithTimeoutCause(ctx, recallTimeout, cause)
 	defer cancel()
 	return kv.wait(limited, found, rev)
 }

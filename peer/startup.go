@@ -22,8 +22,8 @@ import (
 	"github.com/coordd/coordd/protocol/errtext"
 )
 
-// Lobby serves the peer port of a member that has no cluster yet. It answers only the call Found.
-type Lobby struct {
+// StartupServer serves the peer port of a member that has no cluster yet. It answers only the call Found.
+type StartupServer struct {
 	// Reason returns what the member waits for, or "". Refused calls get it as a detail, for doctor. It
 	// may be set before Serve.
 	Reason func() string
@@ -33,22 +33,22 @@ type Lobby struct {
 	calls   *grpc.Server
 	streams *http.Server
 	serving errgroup.Group
-	caller  atomic.Pointer[lobbyCaller]
+	caller  atomic.Pointer[startupCaller]
 }
 
-// lobbyCaller is a member that has tried to open a stream for Raft.
-type lobbyCaller struct {
+// startupCaller is a member that has tried to open a stream for Raft.
+type startupCaller struct {
 	urls []string
 	at   time.Time
 }
 
-// lobbyHandler is the service of a Lobby.
-type lobbyHandler struct {
+// startupHandler is the service of a StartupServer.
+type startupHandler struct {
 	services.UnimplementedPeerServer
 	found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)
 }
 
-func (h lobbyHandler) Found(ctx context.Context, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+func (h startupHandler) Found(ctx context.Context, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	return h.found(ctx, r)
 }
 
@@ -57,19 +57,20 @@ const maxReason = 2000
 
 const noCluster = errtext.Peer + "this member does not belong to a cluster yet: it has no data, or its log reports damaged files"
 
-// NewLobby returns a Lobby that answers with found. If that is nil, the Lobby is for a member that has
-// stopped, and refuses all calls.
-func NewLobby(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) *Lobby {
+// NewStartupServer returns a StartupServer that answers with found. If that is nil, the StartupServer is for a member
+// that has stopped, and refuses all calls.
+func NewStartupServer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) *StartupServer {
 	if found == nil {
-		return newLobby(lobbyHandler{}, "", errtext.Peer+"this member has stopped, and waits until it can continue: its log has the reason")
+		return newStartupServer(startupHandler{}, "", errtext.Peer+"this member has stopped, and waits until it can continue: its log has the reason")
 	}
-	return newLobby(lobbyHandler{found: found}, services.Peer_Found_FullMethodName, noCluster)
+	return newStartupServer(startupHandler{found: found}, services.Peer_Found_FullMethodName, noCluster)
 }
 
-// newLobby returns a Lobby that refuses Raft's streams, and all unary calls but one method, with a reason.
-func newLobby(service services.PeerServer, method, reason string) *Lobby {
-	var l *Lobby
-	l = &Lobby{
+// newStartupServer returns a StartupServer that refuses Raft's streams, and all unary calls but one method, with a
+// reason.
+func newStartupServer(service services.PeerServer, method, reason string) *StartupServer {
+	var l *StartupServer
+	l = &StartupServer{
 		calls: grpc.NewServer(serverOptions(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if info.FullMethod != method {
 				return nil, l.refusal(reason, refusalOfFound(ctx, service, req))
@@ -80,7 +81,7 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 	}
 	l.streams.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if urls := callerURLs(r.Header.Values); len(urls) > 0 && isUpgrade(r) {
-			l.caller.Store(&lobbyCaller{urls, time.Now()})
+			l.caller.Store(&startupCaller{urls, time.Now()})
 		}
 		http.Error(w, reason, http.StatusServiceUnavailable)
 	})
@@ -90,7 +91,7 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 
 // refusal returns the error for a call. Its text lacks the Reason, which may quote the refusals of
 // other members, and would then grow with each call. It passes on the kind of cause, which may be nil.
-func (l *Lobby) refusal(text string, cause error) error {
+func (l *StartupServer) refusal(text string, cause error) error {
 	s := status.New(codes.Unavailable, text)
 	var waiter *peerpb.InfoResponse
 	for _, detail := range status.Convert(cause).Details() {
@@ -124,7 +125,7 @@ func (l *Lobby) refusal(text string, cause error) error {
 // refusalOfFound returns the error of Found if a request asks for a report, and otherwise nil. That error describes a
 // member that waits with damaged files or an order.
 func refusalOfFound(ctx context.Context, service services.PeerServer, request any) error {
-	h, _ := service.(lobbyHandler)
+	h, _ := service.(startupHandler)
 	if r, _ := request.(*peerpb.InfoRequest); !r.GetReport() || h.found == nil {
 		return nil
 	}
@@ -140,7 +141,7 @@ func refusalOfFound(ctx context.Context, service services.PeerServer, request an
 
 // LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, or nil, and
 // the time of that call.
-func (l *Lobby) LastCaller() (urls []string, at time.Time) {
+func (l *StartupServer) LastCaller() (urls []string, at time.Time) {
 	if c := l.caller.Load(); c != nil {
 		return c.urls, c.at
 	}
@@ -148,7 +149,7 @@ func (l *Lobby) LastCaller() (urls []string, at time.Time) {
 }
 
 // Serve serves ln on goroutines of its own until Close, which closes ln.
-func (l *Lobby) Serve(ln net.Listener) {
+func (l *StartupServer) Serve(ln net.Listener) {
 	calls, streams := transport.Split(ln, transport.WithTimeout(requestTimeout))
 	l.serving.Go(func() error { return l.streams.Serve(streams) })
 	l.serving.Go(func() error { return l.calls.Serve(calls) })
@@ -156,7 +157,7 @@ func (l *Lobby) Serve(ln net.Listener) {
 
 // Close answers the calls in progress, closes all connections and listeners, and waits for all
 // goroutines. It returns the error of a listener that has failed.
-func (l *Lobby) Close() error {
+func (l *StartupServer) Close() error {
 	force := time.AfterFunc(requestTimeout, l.calls.Stop)
 	l.calls.GracefulStop()
 	force.Stop()

@@ -3,9 +3,9 @@ package client
 // This file replaces a keepalive stream that hangs behind a load balancer.
 //
 // A lease has only a few seconds left when its renewal is overdue, and the balancer may still lead each new call to the
-// member that hangs. That is too little time for the steps of a sentry, each of which can go astray. So the client
-// opens rivals in quick succession: further streams that renew one lease. The first rival that answers becomes the
-// stream. A member that is only slow answers the older request first, and so keeps its stream.
+// member that hangs. That is too little time for the steps of a watchdog, each of which can go astray. So the client
+// opens spare streams in quick succession: further streams that renew one lease. The first spare stream that answers
+// becomes the stream. A member that is only slow answers the older request first, and so keeps its stream.
 
 import (
 	"cmp"
@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// rivalPause is the time between two rivals. It doubles after quickRivals of them, up to checkTimeout.
-	rivalPause  = 250 * time.Millisecond
-	quickRivals = 6
-	// rivalLife is the time for which a rival may take. With the pauses, it limits their number.
-	rivalLife = longestStall
+	// sparePause is the time between two spare streams. It doubles after quickSpares of them, up to checkTimeout.
+	sparePause  = 250 * time.Millisecond
+	quickSpares = 6
+	// spareLife is the time for which a spare stream may take. With the pauses, it limits their number.
+	spareLife = longestStall
 )
 
 // renewalCall and renewalDesc describe a keepalive stream.
@@ -32,16 +32,16 @@ var (
 	renewalDesc = &services.Lease_ServiceDesc.Streams[0]
 )
 
-// contest opens rivals whenever a stream is overdue, until ctx ends or one has answered before that stream. winner is
-// nil if the answer was an error, which the next stream will get, too. The caller must close it otherwise.
+// contest opens spare streams whenever a stream is overdue, until ctx ends or one has answered before that stream.
+// winner is nil if the answer was an error, which the next stream will get, too. The caller must close it otherwise.
 func (m *leaseMux) contest(ctx context.Context, e *endpoint, current *renewalStream) (winner *muxStream, decided bool) {
-	var rivals sync.WaitGroup
+	var spares sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream := sentry{cheap: true, blind: e.members.unknown()}
+	stream := watchdog{cheap: true, blind: e.members.unknown()}
 	var first sync.Once
 	run := func() {
-		s, answered := m.rival(ctx)
+		s, answered := m.spare(ctx)
 		if answered && m.untilStall(current) <= 0 {
 			first.Do(func() {
 				winner, s = s, nil
@@ -53,16 +53,16 @@ func (m *leaseMux) contest(ctx context.Context, e *endpoint, current *renewalStr
 			s.close()
 		}
 	}
-	for opened, pause := 0, rivalPause; ctx.Err() == nil; {
+	for opened, pause := 0, sparePause; ctx.Err() == nil; {
 		wait := m.untilStall(current)
 		if wait > 0 {
-			opened, pause = 0, rivalPause
+			opened, pause = 0, sparePause
 		} else {
-			// With further endpoints, the sender leaves this one soon, so rivals only help at a load balancer.
+			// With further endpoints, the sender leaves this one soon, so spare streams only help at a load balancer.
 			if m.c.pool.size() < 2 || m.c.promisesMore(ctx, e, stream) {
-				rivals.Go(run)
+				spares.Go(run)
 			}
-			if opened++; opened >= quickRivals {
+			if opened++; opened >= quickSpares {
 				pause = min(2*pause, checkTimeout)
 			}
 			wait = pause
@@ -70,12 +70,12 @@ func (m *leaseMux) contest(ctx context.Context, e *endpoint, current *renewalStr
 		// The loop ends with ctx.
 		_ = clock.Sleep(ctx, wait)
 	}
-	rivals.Wait()
+	spares.Wait()
 	return winner, decided
 }
 
-// rival renews the lease that has waited longest over a new stream. It returns that stream if it has responded.
-func (m *leaseMux) rival(ctx context.Context) (_ *muxStream, answered bool) {
+// spare renews the lease that has waited longest over a new stream. It returns that stream if it has responded.
+func (m *leaseMux) spare(ctx context.Context) (_ *muxStream, answered bool) {
 	id, found := m.longestWaiting()
 	if !found {
 		return nil, false
@@ -84,7 +84,7 @@ func (m *leaseMux) rival(ctx context.Context) (_ *muxStream, answered bool) {
 	if err != nil {
 		return nil, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, rivalLife)
+	ctx, cancel := context.WithTimeout(ctx, spareLife)
 	defer cancel()
 	keep := context.AfterFunc(ctx, func() { s.cancel(nil) })
 	if err = s.open(m.c, renewalCall, renewalDesc); err == nil {

@@ -6,13 +6,13 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-func rivalsOfTimeline(t *testing.T, l *leader) []Rival {
+func competitorsOfTimeline(t *testing.T, l *leader) []Competitor {
 	c, err := l.a.Load(t.Context())
 	must.OK(t, err)
-	return c.rivalsOf(c.cluster(l.origin).last())
+	return c.competitorsOf(c.cluster(l.origin).last())
 }
 
-func TestKinshipOfRivals(t *testing.T) {
+func TestKinshipOfCompetitors(t *testing.T) {
 	for name, x := range map[string]struct {
 		ofLater, ofFirst Kinship
 		begin            func(s side) *leader
@@ -31,7 +31,7 @@ func TestKinshipOfRivals(t *testing.T) {
 			later := x.begin(s)
 			first.add(true)
 			want := func(own, other *leader, kinship Kinship) {
-				if got := rivalsOfTimeline(t, own); len(got) != 1 || got[0].End != other.position() || got[0].Kinship != kinship {
+				if got := competitorsOfTimeline(t, own); len(got) != 1 || got[0].End != other.position() || got[0].Kinship != kinship {
 					t.Errorf("the rivals of %d are %v, want %v with kinship %d", own.origin, got, other.position(), kinship)
 				}
 			}
@@ -41,13 +41,13 @@ func TestKinshipOfRivals(t *testing.T) {
 	}
 }
 
-func TestRivalsAreBounded(t *testing.T) {
+func TestCompetitorsAreBounded(t *testing.T) {
 	s, _, _ := surveyed(t)
 	var last *leader
 	for i := range uint64(namedChoices + 3) {
 		last = s.withoutParent(i+1, 1)
 	}
-	if got := rivalsOfTimeline(t, last); len(got) != namedChoices || got[0].End.Origin != 1 {
+	if got := competitorsOfTimeline(t, last); len(got) != namedChoices || got[0].End.Origin != 1 {
 		t.Errorf("the rivals are %v", got)
 	}
 }

@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	// guardName is the name of a guard in ps. It lacks the program's name, so that "pkill -9 coordd" leaves the guard
-	// to end the job.
-	guardName = "lock-guard"
-	// guardFlag is the first argument of a guard. Its setup, the path of the command and its arguments follow.
-	guardFlag = "--guard-of-lock"
+	// supervisorName is the name of a supervisor in ps. It lacks the program's name, so that "pkill -9 coordd" leaves the
+	// supervisor to end the job.
+	supervisorName = "lock-guard"
+	// supervisorFlag is the first argument of a supervisor. Its setup, the path of the command and its arguments follow.
+	supervisorFlag = "--guard-of-lock"
 	// maxPause is the longest time between two looks at a job that is ending.
 	maxPause = 100 * time.Millisecond
 	// maxReported is the number of sessions in an interim answer, which must be short enough to be sent in one piece.
@@ -36,7 +36,7 @@ const (
 	unlisted = "its processes cannot be listed, so check that ps shows them"
 )
 
-// setup is what the holder passes to the guard.
+// setup is what the holder passes to the supervisor.
 type setup struct {
 	Limits
 	Until      instant // the first result of ValidUntil
@@ -48,7 +48,7 @@ type setup struct {
 	Socket, AnchorSocket int // the descriptors, or 0
 }
 
-// answer is what the guard passes to the holder.
+// answer is what the supervisor passes to the holder.
 type answer struct {
 	Result
 	StartError string
@@ -59,25 +59,25 @@ type answer struct {
 }
 
 var (
-	// guardProgram is the path of this program if it has called Guard, and can be found.
-	guardProgram string
+	// supervisorProgram is the path of this program if it has called Supervise, and can be found.
+	supervisorProgram string
 	// startedWithoutSIGINT reports whether this program has inherited that SIGINT is ignored.
 	startedWithoutSIGINT = signal.Ignored(syscall.SIGINT)
 )
 
-// Guard must be the first call in main. If this process was started as a guard, it does that work and exits.
-func Guard() {
+// Supervise must be the first call in main. If this process was started as a supervisor, it does that work and exits.
+func Supervise() {
 	var s setup
-	if len(os.Args) < 5 || os.Args[1] != guardFlag || json.Unmarshal([]byte(os.Args[2]), &s) != nil {
+	if len(os.Args) < 5 || os.Args[1] != supervisorFlag || json.Unmarshal([]byte(os.Args[2]), &s) != nil {
 		if path, err := os.Executable(); err == nil {
-			guardProgram = cmp.Or(runningProgram, path)
+			supervisorProgram = cmp.Or(runningProgram, path)
 		}
 		return
 	}
-	setName(guardName)
+	setName(supervisorName)
 	holder := inherited(s.Socket)
-	g := newGuard(s, inherited(s.AnchorSocket))
-	g.job.guard = os.Getpid()
+	g := newSupervisor(s, inherited(s.AnchorSocket))
+	g.job.supervisor = os.Getpid()
 	g.job.adopts = adoptOrphans()
 	g.surveyor.report = func(inner []int) { reportSessions(s.Socket, inner) }
 	g.catchSignals()
@@ -110,7 +110,7 @@ func Guard() {
 // reportSessions sends an interim answer. It never waits, so a holder that does not read cannot delay a kill.
 func reportSessions(socket int, inner []int) {
 	text, _ := json.Marshal(answer{Interim: true, Inner: inner[:min(len(inner), maxReported)]}) // error ignored: numbers can be encoded
-	unix.Send(socket, text, unix.MSG_DONTWAIT)                                                  // error ignored: only matters if the guard is killed
+	unix.Send(socket, text, unix.MSG_DONTWAIT)                                                  // error ignored: only matters if the supervisor is killed
 }
 
 // inherited returns the file of a descriptor from the holder, and hides it from the command. It returns nil for 0.
@@ -126,18 +126,18 @@ func warn(text string) {
 	fmt.Fprintln(os.Stderr, "Warning:", keytext.Printable(text)) // there is no other place to report an error
 }
 
-// guard decides when the processes of a job are asked to end, and when they are killed.
-type guard struct {
+// supervisor decides when the processes of a job are asked to end, and when they are killed.
+type supervisor struct {
 	setup
 	answer
 	job      tree
 	control  control
 	surveyor surveyor
-	anchor   *witness
+	anchor   *signalLog
 	verdict  *verdict  // the last one, or nil
 	frozen   []process // were stopped because the holder is suspended; nil while it runs
 
-	direct     chan os.Signal // signals for the guard, which count as interrupts: a command may signal its parent
+	direct     chan os.Signal // signals for the supervisor, which count as interrupts: a command may signal its parent
 	interrupts chan os.Signal // the holder's requests to end the job
 	relayed    chan os.Signal // signals of job control that the holder has got
 	inquiries  chan struct{}  // requests for a verdict without an interrupt
@@ -157,10 +157,10 @@ type verdict struct {
 	interrupted bool // false for the answer to an inquiry
 }
 
-func newGuard(s setup, anchor *os.File) *guard {
-	return &guard{
+func newSupervisor(s setup, anchor *os.File) *supervisor {
+	return &supervisor{
 		setup:      s,
-		anchor:     newWitness(anchor),
+		anchor:     newSignalLog(anchor),
 		direct:     make(chan os.Signal, 1),
 		interrupts: make(chan os.Signal, 1),
 		relayed:    make(chan os.Signal, maxRelayed),
@@ -171,8 +171,8 @@ func newGuard(s setup, anchor *os.File) *guard {
 	}
 }
 
-// catchSignals keeps signals from ending a guard. The command inherits those that are ignored, as under nohup.
-func (g *guard) catchSignals() {
+// catchSignals keeps signals from ending a supervisor. The command inherits those that are ignored, as under nohup.
+func (g *supervisor) catchSignals() {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGQUIT, syscall.SIGPIPE)
 	signal.Notify(g.direct, syscall.SIGTERM)
 	if g.NoSIGINT {
@@ -186,7 +186,7 @@ func (g *guard) catchSignals() {
 }
 
 // sift asks the anchor who else has got a signal, and passes the result to wait. It returns when ctx ends.
-func (g *guard) sift(ctx context.Context) {
+func (g *supervisor) sift(ctx context.Context) {
 	for {
 		var direct os.Signal
 		v := &verdict{interrupted: true}
@@ -222,7 +222,7 @@ func send[T any](ctx context.Context, to chan<- T, value T) {
 }
 
 // run starts the command, and takes the job through its phases: running, lingering, asked to end, and killed.
-func (g *guard) run(c *exec.Cmd) error {
+func (g *supervisor) run(c *exec.Cmd) error {
 	runtime.LockOSThread() // the command dies with the thread that starts it
 	defer runtime.UnlockOSThread()
 	exits := make(chan os.Signal, 1)
@@ -272,8 +272,8 @@ func (g *guard) run(c *exec.Cmd) error {
 	return nil
 }
 
-// inquire is a step of poll that waits for a verdict. A signal can end the command before the guard hears of it.
-func (g *guard) inquire(time.Duration) bool {
+// inquire is a step of poll that waits for a verdict. A signal can end the command before the supervisor hears of it.
+func (g *supervisor) inquire(time.Duration) bool {
 	if g.verdict != nil || g.lost == nil {
 		return false
 	}
@@ -284,7 +284,7 @@ func (g *guard) inquire(time.Duration) bool {
 }
 
 // ask is a step of poll that asks the job to end.
-func (g *guard) ask(elapsed time.Duration) bool {
+func (g *supervisor) ask(elapsed time.Duration) bool {
 	g.Cut = g.job.command == 0
 	if g.lost != nil {
 		g.job.askToEnd(func(p process) bool {
@@ -295,7 +295,7 @@ func (g *guard) ask(elapsed time.Duration) bool {
 }
 
 // kill is a step of poll that kills the job, and sets Doubt if that takes too long.
-func (g *guard) kill(elapsed time.Duration) bool {
+func (g *supervisor) kill(elapsed time.Duration) bool {
 	g.Killed = !g.Cut
 	if g.job.orphans == nil {
 		g.job.orphans = map[int]uint64{}
@@ -316,7 +316,7 @@ func (g *guard) kill(elapsed time.Duration) bool {
 }
 
 // poll calls step with the elapsed time until that returns false or the job ends. It reports whether the job has ended.
-func (g *guard) poll(step func(time.Duration) bool) bool {
+func (g *supervisor) poll(step func(time.Duration) bool) bool {
 	for begin, pause := time.Now(), time.Millisecond; g.runs(); pause = min(2*pause, maxPause) {
 		if !step(time.Since(begin)) {
 			return false
@@ -327,7 +327,7 @@ func (g *guard) poll(step func(time.Duration) bool) bool {
 }
 
 // wait waits for one of its arguments, or for news from the holder.
-func (g *guard) wait(exits <-chan os.Signal, timer <-chan time.Time) {
+func (g *supervisor) wait(exits <-chan os.Signal, timer <-chan time.Time) {
 	select {
 	case <-exits:
 	case <-timer:
@@ -350,11 +350,11 @@ func (g *guard) wait(exits <-chan os.Signal, timer <-chan time.Time) {
 	}
 }
 
-// freeze stops the running processes of the job, or lets those go on. The guard of an inner lock must keep running.
-// So must the first process on the terminal of a wrapper: script would stop itself later, or miss its exit.
-func (g *guard) freeze(on bool) {
+// freeze stops the running processes of the job, or lets those go on. The supervisor of an inner lock must keep
+// running. So must the first process on the terminal of a wrapper: script would stop itself later, or miss its exit.
+func (g *supervisor) freeze(on bool) {
 	if on {
-		stopped, _ := g.job.stop(func(p process) bool { return p.stopped || p.guard || p.ownsTerminal }, wrapperWait)
+		stopped, _ := g.job.stop(func(p process) bool { return p.stopped || p.supervisor || p.ownsTerminal }, wrapperWait)
 		g.frozen = append([]process{}, stopped...)
 		return
 	}
@@ -364,7 +364,7 @@ func (g *guard) freeze(on bool) {
 }
 
 // runs reaps the children that have ended, and reports whether a process of the job may be left.
-func (g *guard) runs() bool {
+func (g *supervisor) runs() bool {
 	for g.job.adopts || g.job.command != 0 {
 		child := g.job.command
 		if g.job.adopts {
