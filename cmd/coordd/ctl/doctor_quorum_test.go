@@ -32,7 +32,7 @@ func TestDoctorNamesTheMachineThatRebuildAccepts(t *testing.T) {
 			c.Archive.URL = l.path("archive")
 		}
 		all := []string{"m1", "m2", "m3", "m4", "m5"}
-		l.found(all...)
+		l.foundTogether(all...)
 		for _, other := range all[1:] {
 			l.sever("m1", other, true)
 		}

@@ -494,7 +494,7 @@ func TestDoctorRecoversFromAll(t *testing.T) {
 	inLab(t, func(l *lab) {
 		all := []string{"m1", "m2", "m3", "m4", "m5"}
 		l.flags = func(c *embed.Config) { c.WALDir, c.Backup.Dir = c.Dir+"-wal", filepath.Join(l.dir, "caf\xe9") }
-		l.found(all...)
+		l.foundTogether(all...)
 		l.write(1, 1, time.Second)
 		l.stop(all[2:]...)
 		l.settle()

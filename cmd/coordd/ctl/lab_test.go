@@ -74,6 +74,16 @@ func (l *lab) found(names ...string) {
 	l.settle()
 }
 
+// foundTogether is like found, for members that wait for each other because they have a --backup-dir.
+func (l *lab) foundTogether(names ...string) {
+	var starts sync.WaitGroup
+	for _, name := range names {
+		starts.Go(func() { l.start(name, names...) })
+	}
+	starts.Wait()
+	l.settle()
+}
+
 // wait lets virtual time pass.
 func (*lab) wait(d time.Duration) { time.Sleep(d) }
 
