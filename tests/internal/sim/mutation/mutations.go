@@ -211,7 +211,7 @@ func memberMutations() []Mutation {
 		{"promote-before-catching-up", "server/members.go",
 			"	return p.State == tracker.StateReplicate && p.Match+readyLag >= commit\n",
 			"	return p.Match <= commit\n"},
-		{"send-a-snapshot-without-the-new-member", "server/applyloop/install.go",
+		{"send-a-snapshot-without-the-new-member", "raftnode/conf.go",
 			"slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))",
 			"slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b))) || len(a) < len(b)"},
 		{"forget-the-vote-of-a-lost-founder", "cluster/founding/bond.go",
