@@ -172,7 +172,7 @@ func TestFoundingBesideAnotherCluster(t *testing.T) {
 			}
 			err := n.Close()
 			ids := []string{member.ID(old.ClusterID()).String(), member.ID(n.ClusterID()).String()}
-			for _, part := range append(ids, c.cfgs[0].PeerURLs[0], "InitialCluster") {
+			for _, part := range append(ids, c.cfgs[0].PeerURLs[0], "--initial-cluster") {
 				if err == nil || !strings.Contains(err.Error(), part) {
 					t.Errorf("the error does not contain %s: %v", part, err)
 				}
