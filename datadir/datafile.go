@@ -32,12 +32,12 @@ func FindDataFile(ctx context.Context, installed string, start wal.Position) (st
 	if err != nil {
 		return "", err
 	}
-	path, err := snaps.Find(snap.Position(start))
+	path, err := snaps.Find(start)
 	if errors.Is(err, snap.ErrNotFound) {
 		return installed, nil
 	}
 	if err != nil {
 		return "", err
 	}
-	return path, snaps.Verify(ctx, snap.Position(start))
+	return path, snaps.Verify(ctx, start)
 }

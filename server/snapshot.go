@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/applyloop"
 	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/wal"
 )
 
 // errReceiving refuses a data file while another one arrives. The leader tries again later.
@@ -110,7 +111,7 @@ func (s *snapshots) store(ctx context.Context, meta *raftpb.SnapshotMetadata, si
 	}
 	defer s.arriving.Store(nil)
 	h := snap.Header{
-		Position: snap.Position{Index: meta.GetIndex(), Term: meta.GetTerm()},
+		Position: wal.Position{Index: meta.GetIndex(), Term: meta.GetTerm()},
 		Size:     size,
 	}
 	begin := time.Now()

@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/applyloop"
 	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/wal"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -259,7 +260,7 @@ func TestUnneededSnapshotIsNotStored(t *testing.T) {
 		if err := n.snapshots.store(t.Context(), meta, int64(data.Len()), data); err != nil || data.Len() > 0 {
 			t.Errorf("%d bytes are left to read: %v", data.Len(), err)
 		}
-		if path, err := n.store.Snaps.Find(snap.Position{Index: index, Term: term}); !errors.Is(err, snap.ErrNotFound) {
+		if path, err := n.store.Snaps.Find(wal.Position{Index: index, Term: term}); !errors.Is(err, snap.ErrNotFound) {
 			t.Errorf("stored as %s: %v", path, err)
 		}
 	})

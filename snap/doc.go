@@ -1,5 +1,5 @@
 // Package snap stores the Raft snapshots that a member receives from the leader. A snapshot is a whole data file
-// (bbolt) at one [Position] of the Raft log. This package does not interpret its content.
+// (bbolt) at one position of the Raft log. This package does not interpret its content.
 //
 // This package is not a supported API: programs should use client or embed.
 //

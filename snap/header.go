@@ -6,17 +6,16 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+
+	"github.com/coordd/coordd/wal"
 )
 
 // ErrDamaged means that a snapshot or its description has a wrong checksum, length or position.
 var ErrDamaged = errors.New("snapshot is damaged")
 
-// Position is the place of the last log entry that a snapshot includes.
-type Position struct{ Index, Term uint64 }
-
 // Header is the beginning of the description of a snapshot.
 type Header struct {
-	Position Position
+	Position wal.Position
 	Size     int64 // bytes of the snapshot file
 }
 
@@ -42,7 +41,7 @@ func appendHeader(dst []byte, h Header) []byte {
 
 func decodeHeader(b []byte) (Header, error) {
 	h := Header{
-		Position: Position{Index: binary.LittleEndian.Uint64(b[12:]), Term: binary.LittleEndian.Uint64(b[20:])},
+		Position: wal.Position{Index: binary.LittleEndian.Uint64(b[12:]), Term: binary.LittleEndian.Uint64(b[20:])},
 		Size:     int64(binary.LittleEndian.Uint64(b[28:])),
 	}
 	switch {

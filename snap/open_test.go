@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/simfs"
+	"github.com/coordd/coordd/wal"
 )
 
 // A process is killed after it has renamed a snapshot to the data file, and before it has synced the directory.
@@ -15,7 +16,7 @@ func TestOpenCompletesInterruptedRename(t *testing.T) {
 	disk, db := simfs.NewMem(), filepath.Join(testDir, "db")
 	s := store(t, disk)
 	for i, data := range []string{"old", "new"} {
-		path, err := receive(t, s, Position{Index: uint64(i + 1), Term: 1}, []byte(data))
+		path, err := receive(t, s, wal.Position{Index: uint64(i + 1), Term: 1}, []byte(data))
 		must.OK(t, err)
 		must.OK(t, disk.Rename(path, db)) // the next Save makes the first one durable
 	}

@@ -17,11 +17,12 @@ import (
 	"github.com/coordd/coordd/internal/test/simfs"
 	"github.com/coordd/coordd/internal/test/testenv"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/wal"
 )
 
 const testDir = "member/snap"
 
-var testPos = Position{Index: 0x1388, Term: 7}
+var testPos = wal.Position{Index: 0x1388, Term: 7}
 
 func store(t testing.TB, fs vfs.FS) *Store {
 	t.Helper()
@@ -41,7 +42,7 @@ func content(size int) []byte {
 	return b
 }
 
-func receive(t testing.TB, s *Store, pos Position, data []byte) (string, error) {
+func receive(t testing.TB, s *Store, pos wal.Position, data []byte) (string, error) {
 	t.Helper()
 	err := s.Save(t.Context(), Header{pos, int64(len(data))}, bytes.NewReader(data))
 	if err == nil {
@@ -92,7 +93,7 @@ func TestReceiveFindVerify(t *testing.T) {
 		if found != path || !bytes.Equal(read(t, disk, path), data) {
 			t.Fatalf("%d bytes: found %s with other content", size, found)
 		}
-		if _, err := s.Find(Position{testPos.Index, 8}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "term 8") {
+		if _, err := s.Find(wal.Position{testPos.Index, 8}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "term 8") {
 			t.Fatalf("another term: %v", err)
 		}
 	}
@@ -184,11 +185,11 @@ func TestPowerCut(t *testing.T) {
 	fs, plan := simfs.NewMem(), &simfs.Plan{}
 	s := store(t, simfs.WithFaults(fs, plan))
 	r := rand.New(rand.NewPCG(3, 4))
-	newPos := Position{testPos.Index, 9}
-	found := map[Position]int{}
+	newPos := wal.Position{testPos.Index, 9}
+	found := map[wal.Position]int{}
 	check := func(disk *simfs.Mem) {
 		s := store(t, disk)
-		for _, pos := range []Position{testPos, newPos} {
+		for _, pos := range []wal.Position{testPos, newPos} {
 			if _, err := s.Find(pos); err == nil {
 				must.OK(t, s.Verify(t.Context(), pos))
 				found[pos]++
@@ -218,7 +219,7 @@ func TestPurgeAndNames(t *testing.T) {
 	fs := simfs.NewMem()
 	s := store(t, fs)
 	for i := uint64(1); i <= 5; i++ {
-		_, err := receive(t, s, Position{i * 1000, i}, content(10))
+		_, err := receive(t, s, wal.Position{i * 1000, i}, content(10))
 		must.OK(t, err)
 	}
 	foreign, err := fs.Create(testDir + "/notes.txt")
@@ -229,7 +230,7 @@ func TestPurgeAndNames(t *testing.T) {
 	must.OK(t, s.Purge(func(index uint64) bool { return index == 3000 }))
 	must.OK(t, s.Remove(77))
 	for i := uint64(1); i <= 5; i++ {
-		_, err := s.Find(Position{i * 1000, i})
+		_, err := s.Find(wal.Position{i * 1000, i})
 		if kept := i == 1 || i == 3; kept != (err == nil) {
 			t.Errorf("snapshot %d: %v", i*1000, err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/wal"
 )
 
 // Errors that callers tell apart with errors.Is.
@@ -274,12 +275,12 @@ func (s *Store) readMeta(index uint64) (h Header, crc uint32, err error) {
 // Find returns the path of the snapshot at pos. It checks the size of the file and
 // not its content. It returns ErrNotFound if there is no snapshot at that index, and
 // ErrDamaged if its term or size is wrong.
-func (s *Store) Find(pos Position) (path string, err error) {
+func (s *Store) Find(pos wal.Position) (path string, err error) {
 	path, _, _, err = s.find(pos)
 	return path, err
 }
 
-func (s *Store) find(pos Position) (path string, h Header, crc uint32, err error) {
+func (s *Store) find(pos wal.Position) (path string, h Header, crc uint32, err error) {
 	path = s.path(pos.Index)
 	info, err := s.fs.Stat(path)
 	if errors.Is(err, iofs.ErrNotExist) {
@@ -301,7 +302,7 @@ func (s *Store) find(pos Position) (path string, h Header, crc uint32, err error
 
 // Verify reads the whole snapshot at pos and checks that its content is what was
 // received. The errors are those of Find and of ctx.
-func (s *Store) Verify(ctx context.Context, pos Position) error {
+func (s *Store) Verify(ctx context.Context, pos wal.Position) error {
 	path, h, want, err := s.find(pos)
 	if err != nil {
 		return err

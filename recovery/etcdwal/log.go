@@ -11,10 +11,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
-)
 
-// Position is a place in the Raft log.
-type Position struct{ Index, Term uint64 }
+	"github.com/coordd/coordd/wal"
+)
 
 // Log is the end of the log of a member.
 type Log struct {
@@ -27,7 +26,7 @@ type Log struct {
 	Term, LastTerm uint64
 	// Start is the position before the first of Entries. It has a term only if the member has installed
 	// a snapshot of the leader there.
-	Start Position
+	Start wal.Position
 	// Entries are the newest ones for each index after Start. There is no gap.
 	Entries []*raftpb.Entry
 	// Torn names the place of an interrupted write at the end of the log, if there was one.
@@ -50,7 +49,7 @@ func ReadSome(dir string, after uint64, wanted func(*raftpb.Entry) bool) (*Log, 
 		return nil, err
 	}
 	r := reader{
-		log:    &Log{Start: Position{Index: after}},
+		log:    &Log{Start: wal.Position{Index: after}},
 		wanted: wanted,
 	}
 	for i, n := range names {
@@ -145,7 +144,7 @@ func (r *reader) add(rec record) error {
 		return err
 	case kindSnapshot:
 		index, term, err := twoNumbers(rec.data)
-		r.addSnapshot(Position{Index: index, Term: term})
+		r.addSnapshot(wal.Position{Index: index, Term: term})
 		return err
 	case kindEntry:
 		e := new(raftpb.Entry)
@@ -185,7 +184,7 @@ func (r *reader) addEntry(e *raftpb.Entry) error {
 // addSnapshot is called for a snapshot record. The member writes one when it makes a snapshot of its own,
 // which changes nothing, and when it installs one of the leader. In the second case, its log has not got
 // the entry of that position, and continues after it.
-func (r *reader) addSnapshot(at Position) {
+func (r *reader) addSnapshot(at wal.Position) {
 	l := r.log
 	switch {
 	case at.Index < l.Start.Index:

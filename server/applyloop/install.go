@@ -13,12 +13,13 @@ import (
 	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/wal"
 )
 
 // installSnapshot replaces the data file by a snapshot of the leader. The peer layer has stored the
 // snapshot, and the WAL already begins at its position.
 func (l *Loop) installSnapshot(s *raftpb.Snapshot) error {
-	pos := snap.Position{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
+	pos := wal.Position{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 	// Replace may have installed a newer file while the snapshot waited. The data must not go back.
 	if pos.Index > l.state.AppliedIndex() {
 		if err := l.replaceData(pos); err != nil {
@@ -31,7 +32,7 @@ func (l *Loop) installSnapshot(s *raftpb.Snapshot) error {
 
 // replaceData replaces the data file by a received one, and publishes the machine of the new file. Reads of
 // the old machine finish on the old file.
-func (l *Loop) replaceData(pos snap.Position) error {
+func (l *Loop) replaceData(pos wal.Position) error {
 	l.o.Meter.Installing(true)
 	defer l.o.Meter.Installing(false)
 	begin := time.Now()

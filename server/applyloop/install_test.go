@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/pace"
 	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/wal"
 )
 
 // checkingRaft records the applied index, and answers CheckConf with mismatch.
@@ -52,7 +53,7 @@ func TestSnapshotEndsDefragmentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := snap.Header{Position: snap.Position{Index: 9, Term: 1}, Size: 4}
+	h := snap.Header{Position: wal.Position{Index: 9, Term: 1}, Size: 4}
 	if err := Receive(t.Context(), files, h, strings.NewReader("data"), new(pace.Pacer)); err != nil {
 		t.Fatal(err)
 	}

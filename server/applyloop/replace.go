@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/wal"
 )
 
 // Store stores the data file of another member.
@@ -34,9 +35,9 @@ func (l *Loop) Replace(ctx context.Context, fetch func(applied uint64, store Sto
 		return err
 	}
 	var at *raftpb.SnapshotMetadata
-	var pos snap.Position
+	var pos wal.Position
 	err = fetch(applied, func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
-		at, pos = meta, snap.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}
+		at, pos = meta, wal.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}
 		if pos.Index < applied {
 			return fmt.Errorf("server: the leader's data file is at entry %d, but this member has applied entry %d", pos.Index, applied)
 		}

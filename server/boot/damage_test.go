@@ -25,9 +25,9 @@ func TestDamageOfReceivedSnapshot(t *testing.T) {
 			cfg := founder(t)
 			cfg.WAL.UnsafeNoSync, cfg.Snaps.UnsafeNoSync, cfg.KeepDamagedMember = true, true, true
 			s := must.Get(start(t, cfg))(t)
-			pos, data := snap.Position{Index: 1000, Term: 2}, must.Get(os.ReadFile(cfg.Dir.Data()))(t)
+			pos, data := wal.Position{Index: 1000, Term: 2}, must.Get(os.ReadFile(cfg.Dir.Data()))(t)
 			must.OK(t, s.Snaps.Save(t.Context(), snap.Header{Position: pos, Size: int64(len(data))}, bytes.NewReader(data)))
-			must.OK(t, s.Log.Reset(wal.Position(pos), nil))
+			must.OK(t, s.Log.Reset(pos, nil))
 			path := strings.TrimSuffix(must.Get(s.Snaps.Find(pos))(t), ".db") + suffix
 			must.OK(t, s.Close())
 			must.OK(t, os.WriteFile(path, change(must.Get(os.ReadFile(path))(t)), 0o600))

@@ -46,7 +46,7 @@ func (s *Storage) reopen(cfg Config) (err error) {
 		return err
 	}
 	if s.Machine == nil {
-		if err := adoptSnapshot(cfg, s.Snaps, snap.Position(rec.Start)); err != nil {
+		if err := adoptSnapshot(cfg, s.Snaps, rec.Start); err != nil {
 			return err
 		}
 		if err := checkPresent(cfg.Dir); err != nil {
@@ -154,7 +154,7 @@ func (s *Storage) openWAL(cfg Config) (rec *wal.Recovered, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.Snaps.Find(snap.Position(rec.Start)); errors.Is(err, snap.ErrNotFound) {
+	if _, err := s.Snaps.Find(rec.Start); errors.Is(err, snap.ErrNotFound) {
 		return rec, dataErr
 	}
 	if s.Machine != nil {
@@ -172,7 +172,7 @@ func hasBytes(path string) bool {
 
 // adoptSnapshot replaces the data file by the snapshot of the leader at pos, if there is one and
 // the data file is older.
-func adoptSnapshot(cfg Config, snaps *snap.Store, pos snap.Position) error {
+func adoptSnapshot(cfg Config, snaps *snap.Store, pos wal.Position) error {
 	path, err := snaps.Find(pos)
 	if errors.Is(err, snap.ErrNotFound) {
 		return nil // apply.Open and raftnode check that the data file fits the WAL

@@ -68,7 +68,7 @@ func TestDataFileOpensWithWAL(t *testing.T) {
 	startOnce(t, cfg)
 	snaps, err := snap.Open(vfs.OS(), cfg.Dir.Snap(), snap.Options{})
 	must.OK(t, err)
-	pos := snap.Position{Index: 1000, Term: 9}
+	pos := wal.Position{Index: 1000, Term: 9}
 	for _, received := range []bool{false, true} {
 		must.OK(t, os.WriteFile(backend.IndexPath(cfg.Dir.Data()), []byte("not valid"), 0o600))
 		s := &Storage{Snaps: snaps}
@@ -80,7 +80,7 @@ func TestDataFileOpensWithWAL(t *testing.T) {
 		if !received {
 			h := snap.Header{Position: pos, Size: 4}
 			must.OK(t, applyloop.Receive(t.Context(), snaps, h, strings.NewReader("data"), new(pace.Pacer)))
-			must.OK(t, s.Log.Reset(wal.Position(pos), nil))
+			must.OK(t, s.Log.Reset(pos, nil))
 		}
 		must.OK(t, s.Close())
 	}
@@ -103,7 +103,7 @@ func TestStartInstallsReceivedSnapshot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pos := snap.Position{Index: 1000, Term: 2}
+		pos := wal.Position{Index: 1000, Term: 2}
 		must.OK(t, snaps.Save(t.Context(), snap.Header{Position: pos, Size: int64(len(old))}, bytes.NewReader(old)))
 		path := must.Get(snaps.Find(pos))(t)
 		if damaged {
