@@ -23,13 +23,6 @@ import (
 // ErrNotCaughtUp is the error of [OldSet.Remove] for files that may still be needed.
 var ErrNotCaughtUp = errors.New("the member has not caught up with its cluster since its files were damaged")
 
-// OldLayout names the directories of a member. datadir.Dir implements it.
-type OldLayout interface {
-	WALDir() string
-	Snap() string
-	Member() string
-}
-
 // OldFiles is a directory with files of a member.
 type OldFiles struct {
 	fs  vfs.FS
@@ -45,13 +38,12 @@ func (s OldFiles) setsAside(name string) bool {
 // OldSet is the directories in which a member may have old files.
 type OldSet struct{ WAL, Snap, Member OldFiles }
 
-// OldFilesOf returns the directories of a member. The data file is always on the file system of the operating system,
-// and the other files are on files.
-func OldFilesOf(files vfs.FS, d OldLayout) OldSet {
+// OldFiles returns the directories in which the member may have old files.
+func (d Dir) OldFiles() OldSet {
 	return OldSet{
-		OldFiles{files, d.WALDir(), layout.InWAL},
+		OldFiles{d.fs(), d.WALDir(), layout.InWAL},
 		OldFiles{vfs.OS(), d.Snap(), layout.InSnap},
-		OldFiles{files, d.Member(), layout.InMember},
+		OldFiles{d.fs(), d.Member(), layout.InMember},
 	}
 }
 

@@ -19,7 +19,6 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/pkg/advice"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
 
@@ -68,7 +67,9 @@ func (c *cluster) files(i int) map[string]uint32 {
 
 // oldFiles returns the directories in which member i keeps its old files.
 func (c *cluster) oldFiles(i int) datadir.OldSet {
-	return datadir.OldFilesOf(vfs.OS(), c.cfgs[i].dir())
+	d := c.cfgs[i].dir()
+	d.FS = nil // the faults that a test injects are for the member
+	return d.OldFiles()
 }
 
 // admit lets the damaged member i get its new id and files, and stops it before it has caught up.

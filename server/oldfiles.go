@@ -5,15 +5,13 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"github.com/coordd/coordd/datadir"
 )
 
 // followOldFiles describes the files that an automatic rejoin after damage has kept, until they are gone or ctx ends. A
 // report must not wait for the disk. When the member is ready, it has applied all that its cluster had committed before
 // its start, so followOldFiles then allows the removal of the files.
 func (n *Node) followOldFiles(ctx context.Context) error {
-	files, ready := datadir.OldFilesOf(n.cfg.FS, n.cfg.dir()), n.Ready()
+	files, ready := n.cfg.dir().OldFiles(), n.Ready()
 	for warned := false; ; {
 		sum, _ := files.Summarize() // the WAL and the data file report a disk that fails
 		if sum.Files > 0 && !sum.CaughtUp && ready == nil {

@@ -142,7 +142,7 @@ var errDamagedBefore = errors.New("its files were damaged before")
 
 // mayAutoRejoin returns the reason why a damaged member must not ask to be replaced, or nil.
 func mayAutoRejoin(cfg Config, p Plan, f splitbrain.Former, damage error) error {
-	kept, err := datadir.OldFilesOf(cfg.Dir.FS, cfg.Dir).Summarize()
+	kept, err := cfg.Dir.OldFiles().Summarize()
 	switch {
 	case cfg.KeepDamagedMember:
 		return errors.New("it has --keep-damaged-member")
@@ -173,7 +173,7 @@ func removeCommand(d datadir.Dir) string {
 
 // replaceFiles renames the old files, and creates those of the member that the cluster has admitted.
 func replaceFiles(cfg Config, c autoRejoin) error {
-	d, old := cfg.Dir, datadir.OldFilesOf(cfg.Dir.FS, cfg.Dir)
+	d, old := cfg.Dir, cfg.Dir.OldFiles()
 	if !c.Renamed {
 		if err := old.Unmark(); err != nil {
 			return err
@@ -228,7 +228,7 @@ func (c autoRejoin) hasNewWAL(d datadir.Dir) (bool, error) {
 		return false, fmt.Errorf("this member is rejoining after damage, but cannot read the WAL in %s: %w; check --wal-dir and its disk, or replace the member",
 			d.WALDir(), err)
 	case log.Meta == wal.Metadata{MemberID: uint64(c.Old), ClusterID: uint64(c.Cluster)}:
-		return false, datadir.OldFilesOf(d.FS, d).WAL.Keep()
+		return false, d.OldFiles().WAL.Keep()
 	case log.Meta.MemberID != uint64(c.New):
 		return false, fmt.Errorf("this member is rejoining after damage, but %s has the WAL of member %v; check --wal-dir and its disk, or replace the member",
 			d.WALDir(), member.ID(log.Meta.MemberID))
@@ -238,7 +238,7 @@ func (c autoRejoin) hasNewWAL(d datadir.Dir) (bool, error) {
 
 // checkKeptWAL returns an error unless the directory of the WAL has the old files. Its volume may be missing.
 func checkKeptWAL(d datadir.Dir) error {
-	found, err := datadir.OldFilesOf(d.FS, d).WAL.List()
+	found, err := d.OldFiles().WAL.List()
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("this member is rejoining after damage, but %s lacks its old WAL; check --wal-dir and its disk, or replace the member", d.WALDir())
 	}

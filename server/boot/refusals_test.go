@@ -49,7 +49,7 @@ func TestAutoRejoinNeedsItsIDs(t *testing.T) {
 func TestNoSecondAutoRejoinBeforeCatchingUp(t *testing.T) {
 	t.Parallel()
 	cfg, c := admitted(t)
-	must.OK(t, datadir.OldFilesOf(cfg.Dir.FS, cfg.Dir).WAL.Keep())
+	must.OK(t, cfg.Dir.OldFiles().WAL.Keep())
 	former := splitbrain.Former{Identity: splitbrain.Identity{Member: uint64(c.New)}}
 	err := mayAutoRejoin(cfg, Plan{}, former, errors.New("damage"))
 	if !errors.Is(err, errDamagedBefore) || !strings.Contains(err.Error(), "or move ") {

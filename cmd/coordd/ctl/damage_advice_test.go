@@ -10,7 +10,6 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testenv"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Both commands that read a stopped member give the same way out of damage, and neither advises a replacement.
@@ -40,7 +39,7 @@ func TestAdviceForDamagedFiles(t *testing.T) {
 			expect("Check the disk, and start the member")
 			must.OK(l.t, os.WriteFile(d.Data()+".damaged", nil, 0o600))
 			expect("*.damaged. Replace the disk. If the disk is healthy, move these files")
-			must.OK(l.t, datadir.OldFilesOf(vfs.OS(), d).Mark())
+			must.OK(l.t, d.OldFiles().Mark())
 			expect("coordd remove-damaged --data-dir " + d.Root)
 			l.want("remove-damaged "+d.Root, 128, "with --data-dir")
 			l.want("overrule --data-dir "+d.Root, 1, "coordd backup choose")

@@ -10,7 +10,6 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // The command removes the old files of a member that has caught up, and nothing else. Package server tests when a
@@ -51,7 +50,7 @@ func TestRemoveDamaged(t *testing.T) {
 	expect(cli.ExitArguments, "--data-dir")
 	expect(cli.ExitFailed, "cannot find a member", "--data-dir", tl.dir)
 	expect(cli.ExitFailed, "has not caught up", "--data-dir", d.Root, "--wal-dir", moved)
-	must.OK(t, datadir.OldFilesOf(vfs.OS(), d).Mark())
+	must.OK(t, d.OldFiles().Mark())
 	expect(cli.ExitFailed, "use the --wal-dir", "--data-dir", d.Root)
 	expect(cli.ExitFailed, "does not belong", "--data-dir", d.Root, "--wal-dir", foreign)
 	expect(0, "(3.0 KiB)", "--data-dir", d.Root, "--wal-dir", moved)

@@ -8,7 +8,6 @@ import (
 	"github.com/coordd/coordd/doctor"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/keytext"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -23,7 +22,7 @@ func damagedDirectory(err error) bool {
 // rejoinStep returns the step that lets the stopped member in d rejoin its cluster after damage.
 func rejoinStep(d datadir.Dir) doctor.Step {
 	const rejoins = "If the other members have a quorum, it gets the data from them and rejoins automatically, or its log says why not (docs/recovery.md#a-member-does-not-start)."
-	kept, _ := datadir.OldFilesOf(vfs.OS(), d).Summarize() // the member's log names files that are missed here
+	kept, _ := d.OldFiles().Summarize() // the member's log names files that are missed here
 	if kept.Files == 0 {
 		return doctor.Step{Text: "Check the disk, and start the member. " + rejoins}
 	}

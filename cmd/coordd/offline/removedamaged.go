@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // NewRemoveDamaged returns the command remove-damaged.
@@ -66,7 +65,7 @@ func removeDamaged(dir datadir.Dir) (none datadir.OldSummary, err error) {
 	if err := dir.CheckPair(); err != nil {
 		return none, err
 	}
-	removed, err := datadir.OldFilesOf(vfs.OS(), dir).Remove()
+	removed, err := dir.OldFiles().Remove()
 	switch {
 	case errors.Is(err, datadir.ErrNotCaughtUp):
 		return none, fmt.Errorf("nothing was removed from %s: %w, so they may be the last copy; repeat the command when the member is ready; "+
