@@ -25,7 +25,7 @@ var clientChecks = []Check{
 	{
 		Name:       "clients-ahead",
 		Severities: of(Urgent, Advice),
-		Section:    "undo.md#undo-a-restore",
+		Section:    "recovery.md#undo-a-restore",
 		Meaning:    "A client uses a revision more than 10,000 ahead of the cluster. It is urgent while such watchers are open, and then advice for ten minutes.",
 	},
 }

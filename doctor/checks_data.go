@@ -257,7 +257,7 @@ var directoryChecks = []Check{
 	{
 		Name:       "held-back",
 		Severities: of(Urgent),
-		Section:    "split.md#split-brain",
+		Section:    "recovery.md#split-brain",
 		Meaning: "A stopped member is quarantined because it has met another cluster, or it must not lead because it " +
 			"lacks committed entries.",
 	},

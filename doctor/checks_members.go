@@ -5,7 +5,7 @@ var clusterChecks = []Check{
 	{
 		Name:       "different-clusters",
 		Severities: of(Broken),
-		Section:    "split.md#split-brain",
+		Section:    "recovery.md#split-brain",
 		Meaning:    "The endpoints belong to different clusters.",
 	},
 	{
@@ -19,7 +19,7 @@ var clusterChecks = []Check{
 	{
 		Name:       "stands-aside",
 		Severities: of(Broken),
-		Section:    "split.md#a-member-stands-aside",
+		Section:    "recovery.md#a-member-stands-aside",
 		Alerts:     "StandsAside NoLeader",
 		Meaning: "A member is quarantined, and serves nobody, because it knows of another cluster in the place of " +
 			"its own.",
@@ -27,7 +27,7 @@ var clusterChecks = []Check{
 	{
 		Name:       "split",
 		Severities: of(Broken),
-		Section:    "split.md#the-alarm-split",
+		Section:    "recovery.md#the-alarm-split",
 		Alerts:     "Split",
 		Meaning:    "Two clusters serve in the place of one, or the archive shows that a restored cluster has served at the addresses of this one.",
 	},
@@ -36,7 +36,7 @@ var clusterChecks = []Check{
 		Cautions:   true,
 		Severities: of(Urgent),
 		Degrades:   Urgent,
-		Section:    "split.md#split-brain",
+		Section:    "recovery.md#split-brain",
 		Alerts:     "StandsAside Split",
 		Meaning:    "Another cluster claims the place of this one, and they do not both serve.",
 	},
@@ -44,7 +44,7 @@ var clusterChecks = []Check{
 		Name:       "member-copied",
 		Cautions:   true,
 		Severities: of(Broken, Urgent, Advice),
-		Section:    "split.md#a-cloned-machine",
+		Section:    "recovery.md#a-cloned-machine",
 		Alerts:     "StandsAside",
 		Meaning:    "Two processes have the data of one member. It is broken if an endpoint is the clone, and advice for a day after the clone has stopped.",
 	},

@@ -144,7 +144,7 @@ func (e *exam) startSteps(m *member) []Step {
 		v.Command = e.at(urls, "doctor")
 	}
 	ask := firstStep(advice.OtherCluster, v)
-	return []Step{ask, e.rejoinStep("To keep this cluster (docs/split.md#keep-the-other-cluster),", m)}
+	return []Step{ask, e.rejoinStep("To keep this cluster (docs/recovery.md#keep-the-other-cluster),", m)}
 }
 
 // progress reports members that are connected, but do not keep up or do not serve.

@@ -72,7 +72,7 @@ func (e *exam) restores() {
 		return
 	}
 	step := Step{Text: "Find out why all members have lost their data. If a volume was only not mounted, keep it: " +
-		"it may have the later writes (docs/split.md#old-disks-return). Repeat any later revocations."}
+		"it may have the later writes (docs/recovery.md#old-disks-return). Repeat any later revocations."}
 	e.add("cluster-restored", Advice, r.Seen(),
 		"This cluster lacks any later writes of the earlier one, and credentials that they revoked are valid again. "+
 			"This finding ends "+Span(restoreReported)+" after the restore.", step)

@@ -29,7 +29,7 @@ func (e *exam) clientsAhead() {
 		"The likely cause is that old data directories were put back after a restore, so the revision has fallen. "+
 			"Watchers with such a revision get neither events nor an error, and new fencing tokens are lower than earlier ones.",
 		Step{Text: "If directories were put back, keep all of them, and undo the restore with `coordd rebuild`, which raises " +
-			"the revision (docs/undo.md#undo-a-restore)." +
+			"the revision (docs/recovery.md#undo-a-restore)." +
 			e.ifContainers("In a container, `coordd rebuild --dry-run --undo --from-pid 1` prints the order for that.")},
 		Step{Text: "Otherwise the clients have their revisions from another cluster, or from a typing error. Check their endpoints, and restart them so that they read again."})
 }

@@ -75,7 +75,7 @@ func TestManual(t *testing.T) {
 		{"README.md", `^# coordd\n`, 0},
 		{"changelog", `^# Changelog\n`, 0},
 		{"SECURITY.md", `^# Security`, 0},
-		{"split brain", `match\n(split +|split#\S+ +)Split brain`, 0},
+		{"split brain", `match\nrecovery#split-brain +Split brain`, 0},
 		{"recovery lost quorum", `^#+ Lost quorum`, 0},
 		{"deadline exceeded", `\ntroubleshooting#`, 0},
 		{"lost quorum xyzzy", `no section with all these words: use fewer`, 1},

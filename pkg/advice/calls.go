@@ -38,7 +38,7 @@ func callRows() []row {
 		},
 		{
 			kind: OriginDiffers,
-			remedy: says(": decide which data to keep (docs/split.md#split-brain); " +
+			remedy: says(": decide which data to keep (docs/recovery.md#split-brain); " +
 				"stop the member that you give up, and run `coordd rejoin` on its machine"),
 		},
 		{

@@ -93,7 +93,7 @@ func (c Conflict) rejoinLosers() string {
 func RejoinLosersBy(orders string) string {
 	return "Restart all members of the other with an order, " + AsOrder + ": " + orders + ". They keep their old " +
 		"files, and wait if only these have some writes. `coordd rejoin --force --from-pid 1` in the container gives " +
-		"those up (docs/split.md#split-brain). " + CopyBack
+		"those up (docs/recovery.md#split-brain). " + CopyBack
 }
 
 // stop returns a clause that makes the member release its files.

@@ -129,16 +129,16 @@ const (
 	// RejoinLosers is the advice for a split brain, after the operator has chosen one cluster.
 	RejoinLosers = "Stop all members of the other. On each of their machines, run `coordd rejoin` with the member's " +
 		"settings, and start the member. That command keeps the old files, and needs --force to give up their writes " +
-		"(docs/split.md#split-brain). " + CopyBack
+		"(docs/recovery.md#split-brain). " + CopyBack
 	// RaiseRevisions is the advice for an operator who keeps the older side of a split brain.
 	RaiseRevisions = "If you choose a cluster from which the other was restored, and clients have used both, " +
 		"its revisions and fencing tokens are too low. " +
 		"To raise them, stop both, and first run `coordd rebuild` with its newest data " +
-		"(docs/undo.md#undo-a-restore). If it objects only that the cluster was rebuilt already, or that a member " +
+		"(docs/recovery.md#undo-a-restore). If it objects only that the cluster was rebuilt already, or that a member " +
 		"stands aside, add --force."
 )
 
-const wipedPage = "docs/split.md#a-cluster-began-empty"
+const wipedPage = "docs/recovery.md#a-cluster-began-empty"
 
 // forceRebuild completes the advice to rebuild from a quarantined member, after the other cluster was stopped.
 const forceRebuild = "If it lists choices, take the newest data of this member's cluster. " +
@@ -221,7 +221,7 @@ func (c Conflict) predecessorSteps() []Step {
 
 func (c Conflict) successorSteps() []Step {
 	join := c.rejoinStep("The other cluster was rebuilt or restored from this one. If clients have used it, " +
-		"it has the later writes, so keep it (docs/split.md#keep-the-other-cluster):")
+		"it has the later writes, so keep it (docs/recovery.md#keep-the-other-cluster):")
 	keep := "Only if you want the old data of " + c.Name + " back, and none of the other cluster's writes:"
 	return slices.Concat([]Step{join, {Text: CopyBack}, c.undoInstead()}, c.keepSteps(keep))
 }
@@ -237,7 +237,7 @@ func (c Conflict) givenUpSteps() []Step {
 func (c Conflict) notedLine() string {
 	return ". This member keeps its files. Compare both with coordd backup list. " +
 		"If clients have used the later cluster, go on with its data, which a volume at " + c.DataDir +
-		" may hide now (docs/split.md#old-disks-return). " +
+		" may hide now (docs/recovery.md#old-disks-return). " +
 		"If it serves on other machines, stop this member and run `coordd rejoin`. " +
 		"If it was only a drill, run " + c.overrule()
 }
@@ -291,7 +291,7 @@ func (c Conflict) copyLine() string {
 
 func (c Conflict) copySteps() []Step {
 	keepOriginal := Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, "+
-		"and move its data directory and its WAL to a safe place (docs/split.md#split-brain).", c.Original, c.Copy)}
+		"and move its data directory and its WAL to a safe place (docs/recovery.md#split-brain).", c.Original, c.Copy)}
 	keepCopy := fmt.Sprintf("To keep the one at %s, stop the one at %s and disable its service. "+
 		"The other members must keep running, since only they have the later writes. "+
 		"Run this on the machine that you keep, and wait until it serves before you replace another member.",
@@ -321,7 +321,7 @@ func (c Conflict) splitSteps() []Step {
 
 func (Conflict) splitByNotedLine() string {
 	return ". If clients have used that cluster, this one has undone their writes, and its fencing tokens are too " +
-		"low: stop it, and follow docs/split.md#old-disks-return. If that cluster was only a drill, stop it, and " +
+		"low: stop it, and follow docs/recovery.md#old-disks-return. If that cluster was only a drill, stop it, and " +
 		"choose the timeline of this one with coordd backup choose"
 }
 
@@ -431,7 +431,7 @@ func (s Step) after(text string) Step { return Step{text + s.Text, s.Command} }
 func (c Conflict) eitherSteps() []Step {
 	return []Step{
 		{Text: "Either cluster can be the right one. Compare their members and their keys. " +
-			c.whenStopped() + ", `" + c.open() + "` serves a copy of its keys (docs/split.md#split-brain)."},
+			c.whenStopped() + ", `" + c.open() + "` serves a copy of its keys (docs/recovery.md#split-brain)."},
 		c.rejoinStep("To keep the other cluster,"),
 		{Text: CopyBack},
 	}
@@ -484,10 +484,10 @@ func (c Conflict) rejoinStep(text string) Step {
 func (c Conflict) undoStep(condition string) Step {
 	if c.Container != nil {
 		return c.Container.rebuildStep(condition+":", c.Name, "If it lists choices, take the newest data of the old "+
-			"cluster. The revision rises, so fencing tokens do not repeat (docs/undo.md#undo-a-restore)", c.Rebuild)
+			"cluster. The revision rises, so fencing tokens do not repeat (docs/recovery.md#undo-a-restore)", c.Rebuild)
 	}
 	return Step{
-		fmt.Sprintf("%s: stop both clusters, and rebuild from the old data (docs/undo.md#undo-a-restore). "+
+		fmt.Sprintf("%s: stop both clusters, and rebuild from the old data (docs/recovery.md#undo-a-restore). "+
 			"That raises the revision, so fencing tokens do not repeat. Run this on the machine of %s, "+
 			"and then `coordd rejoin` on the others. If it lists choices, take the newest data of the old cluster:",
 			condition, c.Name),
@@ -516,7 +516,7 @@ func (c Conflict) laterDataSteps() []Step {
 			"data directories. --backup-restore then restores the later cluster, or the log says why it waits."}
 	}
 	return []Step{
-		c.Archive.List.after(fmt.Sprintf("See when the later cluster has served (docs/split.md#old-disks-return). "+
+		c.Archive.List.after(fmt.Sprintf("See when the later cluster has served (docs/recovery.md#old-disks-return). "+
 			"The restore points of this older cluster begin with %016x", c.Origin)),
 		c.rejoinStep("If clients have used the later cluster, go on with its data. Start its members. " +
 			"A volume that was mounted late at " + cmp.Or(c.DataDir, "the data directory") + " hides the later files, " +

@@ -96,7 +96,7 @@ func (d *FutureRevisions) Run(ctx context.Context) error {
 		if logged.IsZero() || s.at.Sub(logged) >= logInterval {
 			logged = s.at
 			d.Logger.Warn("clients use revisions far ahead of this cluster, and their watchers miss events; "+
-				"if old data directories were put back after a restore, see docs/split.md#old-disks-return; "+
+				"if old data directories were put back after a restore, see docs/recovery.md#old-disks-return; "+
 				"otherwise restart these clients",
 				zap.Int64("client-revision", s.client), zap.Int64("revision", s.own), zap.Int64("watchers", s.watchers))
 		}

@@ -117,14 +117,14 @@ func (d disaster) goBackAndUndo() {
 	d.awaitUpload()
 	m.do(own(page.code("coordd backup verify")))
 	d.kill()
-	search := readPassage(d.t, "docs/undo.md", "Find the time of a mistake in the archive")
+	search := readPassage(d.t, restorePage, "Undo a mistake")
 	m.await(own(search.code("coordd backup open")), `revision 3 +updated +/shop/open`)
 	d.follow(own(page.code("coordd rebuild --at")), "yes")
-	kept := readPassage(d.t, "docs/split.md", "A member stands aside")
+	kept := readPassage(d.t, restorePage, "Split brain")
 	m.await(own(kept.code("coordd backup open")), "/shop/open\nno")
 
 	d.kill()
-	d.follow(readPassage(d.t, "docs/undo.md", "Undo a restore").code("coordd rebuild --undo"), "no")
+	d.follow(readPassage(d.t, restorePage, "Undo a restore").code("coordd rebuild --undo"), "no")
 }
 
 func (d disaster) restoreSnapshot() {

@@ -29,7 +29,7 @@ func TestDoctorClientsAhead(t *testing.T) {
 			l.t.Helper()
 			l.wait(6 * time.Second)
 			f := l.findings("", "clients-ahead")[0]
-			if l.advised(f, "(docs/undo.md#undo-a-restore)"); f.Severity != severity || !strings.Contains(f.Seen, fmt.Sprint("asked m2 for revision ", revision)) {
+			if l.advised(f, "(docs/recovery.md#undo-a-restore)"); f.Severity != severity || !strings.Contains(f.Seen, fmt.Sprint("asked m2 for revision ", revision)) {
 				l.t.Errorf("want %s for revision %d: %+v", severity, revision, f)
 			}
 		}

@@ -105,7 +105,7 @@ func historyText(ctx context.Context, p *cli.Printer, l *browse.History, each ve
 		if l.Compacted > q.From {
 			w.Line("The history is compacted at revision %d. Of earlier versions, only those that were current then remain.", l.Compacted)
 			w.Line("For earlier changes and deletions, see: " +
-				"coordd manual undo#find-the-time-of-a-mistake-in-the-archive")
+				"coordd manual recovery#if-the-history-is-compacted")
 		}
 		if l.More {
 			w.Line("Older versions are not shown: raise --limit, or set it to 0.")

@@ -212,7 +212,7 @@ func (in *inspection) judge(walErr, dataErr error) {
 		in.add("held-back", doctor.Urgent, "The member stands aside because it has met another cluster, or it must "+
 			"not lead because it lacks committed entries.",
 			"That still holds after its next start. Its files may have the only copy of some writes.",
-			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/split.md#split-brain has the choices."},
+			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/recovery.md#split-brain has the choices."},
 			in.step("If another cluster has replaced this one, run this instead, and start the member", "rejoin"))
 	}
 }

@@ -61,7 +61,7 @@ func NewOverrule(s *Settings) *cobra.Command {
 		bar, err := overrule(vfs.OS(), dir.Member())
 		if errors.Is(err, splitbrain.ErrNotBarred) {
 			return fmt.Errorf("nothing to overrule in %s: %w; if it has the alarm SPLIT, stop the other cluster, and if they share an archive, "+
-				"record your choice with coordd backup choose (docs/split.md#the-alarm-split); otherwise run coordd doctor", dir.Root, err)
+				"record your choice with coordd backup choose (docs/recovery.md#the-alarm-split); otherwise run coordd doctor", dir.Root, err)
 		}
 		if err != nil {
 			return err

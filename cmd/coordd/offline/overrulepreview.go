@@ -43,7 +43,7 @@ func (p overrulePreview) effects() (all []string) {
 	}
 	if p.quarantined && !p.isCopy && p.kind != advice.QuarantinedForPredecessor {
 		all = append(all, "If the other cluster was restored from this one and clients have used it, revisions and "+
-			"fencing tokens would fall. In that case, follow docs/undo.md#undo-a-restore instead.")
+			"fencing tokens would fall. In that case, follow docs/recovery.md#undo-a-restore instead.")
 	}
 	if p.successor != 0 {
 		all = append(all, fmt.Sprintf("If the member's archive has the other cluster (origin %016x), the choice would "+
