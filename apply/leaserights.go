@@ -16,6 +16,9 @@ package apply
 // Isolating root only limits its leases, and hides them from other users. A lease without an owner is shared, but
 // isolated users cannot list it. The limit counts granted leases, and those that members create for locks: one for a
 // session, and one for a lock delay. coordd_client_calls_refused_total{flag="leases"} counts the refusals.
+//
+// Leases that were granted before authentication or format level 5 was on have no owner. Deleting a user makes its
+// leases shared. A new user of the same name owns them, but is not isolated.
 
 import (
 	"math"

@@ -36,6 +36,14 @@
 // members could still restore the quorum. [Condense] folds and merges findings for the command, as the table of checks
 // declares.
 //
+// # Endpoints
+//
+// An endpoint that is quarantined or belongs to another cluster degrades the result. One that is silent, refuses the
+// call, waits for other members or is a removed member is urgent, which does not change the exit code of status. A
+// proxy or a load balancer passes the call to one member, and a proxy with a namespace hides the cluster. Of several
+// clusters, the summary describes the first one that has a leader. If no endpoint answers, status and doctor print only
+// an error, also with -w json.
+//
 // # Stale flags
 //
 // A member with data takes the other members from those data. It needs --join and --expect only without data, so a

@@ -50,7 +50,9 @@ func isStream(output string) bool {
 
 // NewLogger returns the logger that the options describe, in the format of etcd's log. stdout and
 // stderr are the streams of the process. Logging never waits for an output: lines that an output
-// does not accept in time are dropped and counted in it.
+// does not accept in time are dropped and counted in it. An output may be 1 MiB behind. Of a message
+// that repeats within a second, the first 100 lines are logged, and then every 100th. A new file is
+// readable only by its owner, and is never reopened.
 //
 // Call the returned function when nothing logs any more. It waits for the outputs, a few seconds at
 // most, and closes them. With rotation, a goroutine that compresses and removes old files stays

@@ -48,6 +48,14 @@
 // It then counts until its user has used only others for 25 hours, or for twice its longest pause. That time is at
 // most an eighth of its lifetime, so that each renewal of short-lived credentials settles before they are due.
 //
+// Each member reports up to [MaxReported] credentials. So there is no warning of the expiry of others, nor of
+// credentials that were never used, or that have been idle for about a quarter of their lifetime. After a member's
+// clock is corrected, it can omit a program until that program connects again. A user who has last connected with a
+// removed secret counts as locked out, until it connects again or its credentials are revoked.
+//
+// An expiry closes the connections, on which alone a lock without a lease is renewed. So such a lock ends within its
+// TTL, even if the program has renewed credentials.
+//
 // # Invariants
 //
 //   - No error, log entry or formatted value contains a secret.

@@ -22,6 +22,17 @@
 // The member that receives a put usually refuses it before it is replicated if it does not fit. Its values then reach
 // neither the WAL nor the archive.
 //
+// # What needs room
+//
+//   - A lock has one key for each holder and each waiter, or two with a lock delay.
+//   - Extending the TTL of a key writes a new version of that key.
+//   - A read through client/leasing writes one key, and each leasing.KV has one more.
+//   - A revert needs room for all that it writes, because its deletions may come last.
+//   - A deletion makes room for another key at once, but not within the same transaction.
+//
+// The error of a refused put contains "database space exceeded", but is not the ErrNoSpace of etcd's Go client. Its
+// gRPC code is ResourceExhausted, or Unknown for locks and elections. No alarm is raised.
+//
 // # Invariants
 //
 //   - The table is replicated state. It depends on the entries alone, not on how far a member has removed the rows of a

@@ -15,6 +15,9 @@
 // the host name for AWS, Google, Alibaba and servers that ask for that, and in the path for all others. The AWS SDK
 // reads the shared files, and gets the keys of roles and of a single sign-on.
 //
+// Without an endpoint, requests go to the dual-stack names of AWS. The program has public CA certificates for buckets,
+// since the image has none. The recipients of age must be all post-quantum keys, or all classic ones.
+//
 // # Delete markers
 //
 // Each merge of logs leaves delete markers in a versioned bucket. Some servers, such as SeaweedFS 4.18, read one page

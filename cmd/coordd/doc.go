@@ -40,4 +40,16 @@
 // The server collects small heaps under load less often than Go does by default, and not while it loads a
 // saved index, see gc.go. Setting GOGC or GOMEMLIMIT in the environment disables that. It also
 // follows the memory limit of its cgroup, see memory.go.
+//
+// # Memory
+//
+// A member notices a new limit of its cgroup within two seconds. The limit also covers the page cache, and is shared
+// like this:
+//
+//   - Go's heap gets 85 %, or as little as 60 % of a small limit, unless GOMEMLIMIT is set.
+//   - Writes in progress get one sixteenth. Further writes wait for up to 10 s, or fail with "too many requests".
+//   - All responses get one fifth, while --max-all-response-bytes has its default. They count until their clients have
+//     read them.
+//   - One large range gets 30 %, or the limit minus 768 MiB if that is more.
+//   - The bodies of HTTP requests, and the console, get one eighth each.
 package main

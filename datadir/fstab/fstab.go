@@ -11,6 +11,16 @@
 // So it does not count as a volume that systemd binds a directory onto itself for ReadWritePaths or StateDirectory, and
 // neither BindPaths nor a symbolic link hides a missing volume.
 //
+// # Effects
+//
+// A member exits if the volume of its data or its WAL is missing, because the directory may be empty or an old copy.
+// For backups, it writes nothing, reports the failure, and tries again. For certificates, the secret and the audit log,
+// it only warns.
+//
+// Without a line for the volume of its WAL, a member can find an old WAL under the mount point. It then rejoins with a
+// new id, and does so again when the volume is back. `coordd remove-damaged` does not reach the files under the mount
+// point.
+//
 // # What is no proof
 //
 // A missing volume stops a member, so these cases pass:

@@ -47,7 +47,9 @@
 // readers wait for that commit. This is very rare in a member, since its map has at least 10 GiB and four times the
 // size of the file, unless the address space is limited. It has one consequence for readers: a goroutine that holds a
 // View must not take another one.
-// On Windows, the map is only as large as the file, and new readers wait for each commit.
+// On Windows, the map is only as large as the file, and new readers wait for each commit. A member's file has at
+// least 16 MiB, doubles up to 1 GiB, and then grows by 1 GiB. While it grows, readers also wait for a running snapshot.
+// If a killed member leaves db.replaced behind, the next start needs that file.
 //
 // # Sweeps
 //

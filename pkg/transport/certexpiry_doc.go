@@ -12,6 +12,10 @@ package transport
 //
 // The first two ignore the present time, because an expired certificate must still be found. So they cannot use
 // x509.Certificate.Verify. No result of this package decides whether a connection is accepted.
+//
+// A member knows the clients of the last 25 hours, and forgets them when it restarts. It cannot see the certificate of
+// a proxy, or a root CA that only the clients have. Doctor checks both for its own endpoints, and the gRPC proxy warns
+// in its log.
 
 import "time"
 

@@ -42,6 +42,9 @@
 //   - At every moment, a start finds the old member or the new one, or it refuses. It never finds an empty directory.
 //   - A directory that Rejoin has prepared joins only the recorded cluster, and never bootstraps or restores.
 //
+// If only the file member/standing is damaged, a rebuild from that directory loses no key. But that file records
+// whether another cluster has replaced this one, so the operator must look for such a cluster first.
+//
 // # The swap
 //
 // The data directory and a separate WAL directory may be mount points, so all files move within them:

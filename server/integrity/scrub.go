@@ -4,6 +4,8 @@ package integrity
 // checksum that the file contains: once a day, and after a start that has not read all rows.
 //
 // The backend records what it finds, as it does for each read. Package repair acts on that.
+//
+// A member stops if it cannot tell which keys are damaged, or cannot write its file.
 
 import (
 	"cmp"

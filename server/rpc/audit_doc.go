@@ -31,6 +31,9 @@ package rpc
 // A line has only the range of a deletion, and the first 32 operations of a transaction. A line with
 // the field dropped marks a gap after a slow or full disk.
 //
+// A line has the first 512 bytes of a key. The field user is set only while authentication is on, and remote is the
+// client or its proxy. A write that has timed out has no revision.
+//
 // # Goroutines
 //
 // Any goroutine may call the methods of a [AuditLog]. They write each line with one call to the output, which
