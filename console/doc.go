@@ -17,6 +17,8 @@ package console
 // The tab keeps the token until it is closed, and the password only in memory. An edit keeps the key's lease, and
 // a new key has none. If the key has changed meanwhile, or the lease has ended, the form shows that, and writes only
 // after the user has checked a box. An undo of one revision can have about 500,000 keys.
+// Keys above 64 KiB, edits above 4 MiB and long histories need the CLI. In names, the user types an invisible byte as
+// \xNN, and a backslash as \\. Ctrl+Enter saves a form.
 //
 // The page names the fields of common kinds of Kubernetes, and the metadata of all. Other fields have their protobuf
 // numbers. Any key that ends with a slash and its lease's id counts as an election, and so do service records.

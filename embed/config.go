@@ -290,6 +290,8 @@ type TLSOptions struct {
 	SkipClientSAN    bool     // whether members may use certificates for other addresses
 	// ServerName is the name that the certificate of another member must have when this member connects to it. ""
 	// stands for the host in its peer URL. It has an effect only in Config.PeerTLS.
+	// Set it if the members' certificates share one name. Unless that name resolves to all members, also set
+	// SkipClientSAN.
 	ServerName string
 }
 

@@ -27,6 +27,8 @@
 //
 // Importing this package and starting a node change no process-wide state, such as http.DefaultServeMux, flags,
 // signals, loggers, or the registries of gRPC and Prometheus. docs/embedding.md has the exceptions.
+// One is the file raft.proto in protobuf's registry: generate your own under a longer path. If a dependency has one,
+// GOLANG_PROTOBUF_REGISTRATION_CONFLICT=warn prevents the panic, but is not tested.
 //
 // The details are with these names:
 //
@@ -64,6 +66,9 @@
 // Services can have the interceptors in [Config], but no other server options. They may replace the member's reflection
 // service. To pass on an error of the store with its gRPC code, return ToStatus(err) of package api/errs/grpcerr.
 // Messages of gogo protobuf need generated Marshal and Unmarshal methods, as gofast writes them.
+//
+// client.NewFromConn makes a client of the connection that a service or a handler gets. With mTLS, the caller's
+// certificate is in peer.FromContext(ctx) for gRPC, and in the field TLS of an HTTP request.
 //
 // # Relative paths
 //

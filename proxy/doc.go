@@ -17,6 +17,8 @@
 //
 // The command refuses the credentials of a user, which it would lend to every client. After SIGTERM, it ends within
 // 2 s, so that the sessions of its clients outlast a restart.
+// With a TTL of 10 s, the new proxy must serve within another 2 s. A dead name server adds 5 s to the start, so
+// the endpoints should be IP addresses, or the TTL 20 s.
 //
 // # Terms
 //

@@ -58,6 +58,10 @@ func WithJobTimeout(d time.Duration) SessionOption {
 //   - If the clock of a caller is wrong, the job may run when that machine fires, instead of when the others do.
 //   - If the clock of the leader jumps, one run can be skipped, or come a quarter of a period after the last.
 //   - A changed period counts from the last start.
+//   - Random delays of cron must stay below an eighth of the period. If cron fires at uneven intervals, use the
+//     shortest one as the period.
+//   - A manual run in the last eighth of the period replaces the next one. For an extra run, take the plain lock.
+//   - A script that exits with 0 after an interruption counts as a success.
 //
 // A job fails at once if its name ends with a slash.
 func OncePer(ctx context.Context, c *client.Client, name string, period time.Duration, f func(ctx context.Context) error, opts ...SessionOption) (ran bool, err error) {

@@ -19,6 +19,8 @@ import (
 // It needs the Lock service of coordd. With another server, Lock and TryLock return
 // errors.ErrUnsupported, and TryLock may wait. Its methods are those of a Mutex, so a program can
 // use either.
+//
+// A Mutex does not fail if others use a limit for its name, but waits as for an ordinary lock.
 type Semaphore struct {
 	holder
 	request *lockpb.LockRequest // never changed

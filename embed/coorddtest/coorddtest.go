@@ -13,6 +13,7 @@
 // elections and TTLs, and a busy machine causes no timeout. The clock stands still while a
 // goroutine waits for a real socket, so do not configure listeners there. Members always have
 // timers, so synctest reports no deadlock: give each wait a deadline.
+// A virtual hour still takes seconds.
 //
 // A watch of etcd's client also stops the clock, and so does a wait for one of its locks. Test those in
 // real time.

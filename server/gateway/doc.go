@@ -16,6 +16,7 @@
 //
 // A switch such as prefix may have the value true or 1, or false or 0. A parameter that would have no effect is refused
 // (parameters.go). A list has pages (pages.go).
+// The path of the next page lacks any path below which a reverse proxy serves the member.
 //
 // # The v3 API as JSON
 //
@@ -42,6 +43,7 @@
 //
 // A token is sent in the header Authorization, with or without "Bearer". Headers with the prefix
 // Grpc-Metadata- become metadata of the call. So do Idempotency-Key, and traceparent and tracestate for traces.
+// Quotes around an idempotency key are ignored.
 //
 // The name in a client certificate is the user for /v1/kv/. Under /v3/, that needs
 // Config.CertificateLogin: etcd ignores the name there, so an HTTP proxy may have the certificate of

@@ -77,6 +77,7 @@
 // own, since two calls with one lease share a key. A timer renews the session four times in its
 // TTL. The service revokes the lease, which deletes the key, when the lock is released, and when the
 // call fails. After a release at another member, that happens at the next renewal.
+// So a client must not grant the id of a session, which the service may still renew or revoke.
 //
 // A connection can outlive the program that uses it, for example while that is suspended. So before
 // each renewal, the service asks the client for a sign of life (Connection.Ping). Without one, the
@@ -135,6 +136,9 @@
 //
 // A stream that cannot learn whether its lease lives reports a loss, and releases the lock. It does so
 // only when the longest time that it has promised is over.
+// A member that is cut off does that even if the lease is renewed elsewhere. To keep the lock, a caller sends the
+// metadata "hasleader: true", and uses a TTL of 10 s or more. With the default election timeout, the stream then fails
+// in time to follow the key at another member.
 //
 // # Permissions
 //

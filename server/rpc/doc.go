@@ -69,6 +69,9 @@
 //
 // Watches without "hasleader" stay. Their revision may be compacted, so a move could end them.
 //
+// If the whole cluster has no quorum, the writes and logins of etcd's Go client fail after 7 to 9 s. Its reads, lease
+// grants and revokes wait until about their deadline.
+//
 // # Connections that make room
 //
 // Near the limit of open files, package connshare chooses idle connections. Their clients get a GOAWAY frame (ping.go).

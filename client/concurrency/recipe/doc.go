@@ -39,6 +39,7 @@
 //
 // The first workers may be dead or hang. So each idle worker also looks for jobs at random times. Such a poll happens
 // about once a second in the whole line. If it finds a job, it also removes the first workers from the line.
+// So another worker finds the job within 20 s, and usually within a few.
 //
 // # Errors
 //

@@ -20,6 +20,7 @@ func NewCompletion(program string) *cobra.Command {
 		Short: "Print a script that completes commands in a shell",
 		Long: strings.ReplaceAll(`Prints a script with which the shell completes commands, flags, output formats, and the members, users, roles and
 leases of the cluster. Names that contain quotes, control characters or other syntax of a shell are not offered.
+Nor are names that begin with a dash. A name with spaces is offered when it is the only match.
 
   bash   in ~/.bashrc: source <(NAME completion bash)
   zsh    NAME completion zsh > "${fpath[1]}/_NAME"

@@ -51,6 +51,10 @@
 // A time before the last compaction, the last restore or format level 4 is an error, which names the oldest time. Only
 // history --since lists what is left. A time that a jump of a clock made ambiguous is an error until that is compacted.
 //
+// A time such as "10m ago" counts from the clock of this machine. If that differs from the leader's by more than a
+// minute, compaction warns and takes the earlier of the two times, so it deletes less. revert only warns, and with
+// --from-backup it does not compare the clocks (leaderclock.go).
+//
 // # Exit codes
 //
 //	0    success; also when an interrupt ends lock or elect while they hold the lock or the leadership

@@ -148,6 +148,9 @@ The preview checks neither write permissions nor limits, so a load can apply onl
 Each value must fit into --max-request-bytes, and a quota must fit the old and the new keys at once. Data above 16 MiB
 need up to twice their size in TMPDIR.
 
+Each loaded key is permanent, so remove the keys of locks that load cannot recognize: those that a program has locked
+with ?acquire in Consul, and those such as Patroni's in a dump with --include-leased.
+
 The command never deletes a key that you may not read, and refuses a file that has one.
 
 A dump through coordd's gRPC proxy names the proxy's --namespace in a comment. At an endpoint without a namespace,

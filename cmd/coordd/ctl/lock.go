@@ -70,6 +70,8 @@ to end is killed. Daemons, which leave both their parent and its session (setsid
 Do not kill lock-guard, the parent of the command. Processes can survive if lock is killed at the same time, or has
 inherited other children, as with > >(tee log). After a Linux machine wakes from sleep, the command can run without the
 lock for up to one TTL. A command that was suspended while its lease was revoked also runs until lock has heard of that.
+On Unix systems other than Linux, a process whose parent has exited can survive. On Windows, only the command itself is
+killed. If the command needs sudo or su, write "sudo coordd lock", so that lock has the right to kill it.
 
 --once-per is for a job that cron starts on several machines. If a run has succeeded in this period, the command does not
 run, and the exit code is 0. Periods count from the first run, not from midnight, and a run may start an eighth of the
