@@ -6,6 +6,7 @@ package rpc
 import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	alphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/server/health"
@@ -171,6 +172,7 @@ var rows = map[string]methodRow{
 	services.Calls_Batch_FullMethodName: {Need: needNothing, Audit: methodSilent, Carrier: true}, // each of its calls has the row of its method
 
 	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName: {Need: needNothing, Class: health.Inquiry},
+	alphapb.ServerReflection_ServerReflectionInfo_FullMethodName:      {Need: needNothing, Class: health.Inquiry},
 
 	healthpb.Health_Check_FullMethodName: {Need: needNothing, Class: health.Inquiry, Audit: methodRead},
 	healthpb.Health_List_FullMethodName:  {Need: needNothing, Class: health.Inquiry, Audit: methodRead},

@@ -14,6 +14,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	alphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/coorddpb"
@@ -295,6 +296,10 @@ func (m *guardedMember) operatorCases() []permissionCase {
 		streamCase(healthpb.Health_Watch_FullMethodName, "", everybody, h.Watch, &healthpb.HealthCheckRequest{}),
 		{reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName, "", everybody, func(ctx context.Context) error {
 			_, err := describeService(ctx, m.conn, "etcdserverpb.KV")
+			return err
+		}},
+		{alphapb.ServerReflection_ServerReflectionInfo_FullMethodName, "", everybody, func(ctx context.Context) error {
+			_, err := describeService(ctx, alphaConn{m.conn}, "etcdserverpb.KV")
 			return err
 		}},
 	}

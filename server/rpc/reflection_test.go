@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	alphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
@@ -50,6 +51,13 @@ func describeService(ctx context.Context, conn grpc.ClientConnInterface, service
 		return nil, err
 	}
 	return d.(protoreflect.ServiceDescriptor), nil
+}
+
+// alphaConn sends each stream to the reflection service v1alpha, whose messages equal those of v1 on the wire.
+type alphaConn struct{ grpc.ClientConnInterface }
+
+func (c alphaConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, _ string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return c.ClientConnInterface.NewStream(ctx, desc, alphapb.ServerReflection_ServerReflectionInfo_FullMethodName, opts...)
 }
 
 // The reflection service describes all methods of all services.

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	alphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 	"google.golang.org/grpc/tap"
 
 	"github.com/coordd/coordd/api/rpcpb"
@@ -336,10 +337,13 @@ func (s *Services) NewHostServer(
 	server := grpc.NewServer(append(s.transport(), opts...)...)
 	r := registerFirst(server)
 	s.Register(r)
-	reflectionpb.RegisterServerReflectionServer(s.wrap(r), reflection.NewServerV1(reflection.ServerOptions{
+	described := reflection.ServerOptions{
 		Services:           server,
 		DescriptorResolver: lazyResolver(sync.OnceValues(services.Descriptors)),
-	}))
+	}
+	reflectionpb.RegisterServerReflectionServer(s.wrap(r), reflection.NewServerV1(described))
+	// Many tools ask only for v1alpha.
+	alphapb.RegisterServerReflectionServer(s.wrap(r), reflection.NewServer(described))
 	return server
 }
 
