@@ -239,6 +239,51 @@ func TestWatchCommand(t *testing.T) {
 	}
 }
 
+// The command of a watch runs for each value that the store takes, and gets each one that fits into a variable.
+func TestWatchCommandWithLargeValues(t *testing.T) {
+	tl := newTool(t)
+	fits := 128<<10 - 1 - len(`ETCD_WATCH_VALUE=""`)
+	for _, value := range []string{strings.Repeat("x", fits), strings.Repeat("x", fits+1), strings.Repeat("\x00", 40<<10), "last"} {
+		if _, errOut, code := tl.run(t.Context(), value, "put", "k"); code != 0 {
+			t.Fatal(errOut)
+		}
+	}
+	t.Setenv("ETCD_WATCH_VALUE", "of an outer watch")
+	lengths := filepath.Join(t.TempDir(), "lengths")
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	_, errOut, code := tl.run(ctx, "", "watch", "k", "--rev", "1", "--",
+		"sh", "-c", `echo ${#ETCD_WATCH_VALUE} >>"$0"; [ "$ETCD_WATCH_VALUE" != '"last"' ] || exit 42`, lengths)
+	got, _ := os.ReadFile(lengths)
+	if want := fmt.Sprintf("%d\n0\n0\n6\n", fits+2); string(got) != want || code != 42 || strings.Count(errOut, "is not set") != 2 {
+		t.Errorf("lengths %q, want %q; exit %d: %s", got, want, code, errOut)
+	}
+}
+
+func TestGetRaw(t *testing.T) {
+	tl := newTool(t)
+	for _, value := range []string{"no line break", "\x00\xff\r\n\n"} {
+		if _, errOut, code := tl.run(t.Context(), value, "put", "k"); code != 0 {
+			t.Fatal(errOut)
+		}
+		if got, errOut, code := tl.run(t.Context(), "", "get", "k", "--raw"); got != value || code != 0 {
+			t.Errorf("got %q, want %q; exit %d: %s", got, value, code, errOut)
+		}
+	}
+	for args, want := range map[string]int{
+		"missing":       cli.ExitFailed,
+		"k z":           cli.ExitArguments,
+		"k --prefix":    cli.ExitArguments,
+		"k --keys-only": cli.ExitArguments,
+		"k --hex":       cli.ExitArguments,
+		"k -w json":     cli.ExitArguments,
+	} {
+		if got, errOut, code := tl.run(t.Context(), "", strings.Fields("get --raw "+args)...); got != "" || code != want {
+			t.Errorf("%s: got %q, exit %d, want %d: %s", args, got, code, want, errOut)
+		}
+	}
+}
+
 // stopAfter is a writer that stops the command when everything wanted was written.
 type stopAfter struct {
 	got  bytes.Buffer

@@ -22,7 +22,7 @@ var additions = []string{
 	"etcdctl lock --holder", "etcdctl elect --holder", "etcdctl lease grant --name", "etcdctl lease timetolive --name",
 	"etcdctl put --ttl", "etcdctl lease timetolive --of-key", "etcdctl watch --expired",
 	"etcdctl lease isolate", "etcdctl lease share", "etcdctl lease owners", "etcdctl lease list --owner", "etcdctl lease timetolive --owner",
-	"etcdctl get --at", "etcdctl get --since", "etcdctl get --until", "etcdctl watch --since", "etcdctl watch --times",
+	"etcdctl get --raw", "etcdctl get --at", "etcdctl get --since", "etcdctl get --until", "etcdctl watch --since", "etcdctl watch --times",
 	"etcdctl auth enable --add-root", "etcdctl member remove --if-exists", "etcdctl member add --replica",
 	"etcdctl member remove --keep", "etcdctl member remove --missing", "etcdctl member add --if-missing",
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",

@@ -22,11 +22,12 @@ import (
 func newGet(s *settings) *cobra.Command {
 	var f getFlags
 	var at, since, until cli.TimeFlag
+	var raw bool
 	c := &cobra.Command{
 		Use:        "get <key> [range_end]",
 		SuggestFor: []string{"read"},
 		Short:      "Read keys",
-		Example:    "  coordd get greeting\n  coordd get --prefix /config/ --keys-only\n  coordd get greeting --at '10m ago'",
+		Example:    "  coordd get greeting\n  coordd get --prefix /config/ --keys-only\n  coordd get greeting --at '10m ago'\n  coordd get logo --raw >logo.png",
 		Args:       cli.Arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, _, err := f.Options(args)
@@ -38,6 +39,11 @@ func newGet(s *settings) *cobra.Command {
 			}
 			if f.ValueOnly && s.Format != "simple" {
 				return cli.Errorf(cli.ExitArguments, "--print-value-only needs -w simple")
+			}
+			if raw {
+				if err := checkRaw(cmd, s.Format, args); err != nil {
+					return err
+				}
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 				err := cmp.Or(at.Resolve(ctx, c.RevisionAt, p, &f.Rev), since.Resolve(ctx, c.RevisionAt, p, &f.MinMod), until.Resolve(ctx, c.RevisionAt, p, &f.MaxMod))
@@ -52,17 +58,40 @@ func newGet(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if raw {
+					return printRaw(p, key, resp)
+				}
 				defer hintAtKey(p, cmd, resp.Count, args, f.Prefix, f.FromKey)
 				return p.Show(cli.RangeView(resp, f.ValueOnly))
 			})
 		},
 	}
 	f.Register(c.Flags())
+	c.Flags().BoolVar(&raw, "raw", false, "print the exact bytes of one value, without a line break; fail if the key is missing")
 	at.Register(c.Flags(), "at", "read the keys as they were at this time")
 	since.Register(c.Flags(), "since", "select keys whose last change is after this time")
 	until.Register(c.Flags(), "until", "select keys whose last change is before this time")
 	cli.RefuseSplitTimes(c, &at, &since, &until)
 	return c
+}
+
+// checkRaw refuses the arguments and flags of get with which the output would not be one value.
+func checkRaw(cmd *cobra.Command, format string, args []string) error {
+	if len(args) > 1 {
+		return cli.Errorf(cli.ExitArguments, "--raw prints one value, so it takes no range_end")
+	}
+	if format != "simple" {
+		return cli.Errorf(cli.ExitArguments, "--raw needs -w simple")
+	}
+	return cli.RefuseFlags(cmd.Flags(), "with --raw", "prefix", "from-key", "keys-only", "stream", "hex")
+}
+
+// printRaw prints the value in a response. It fails without one, because no output would look like an empty value.
+func printRaw(p *cli.Printer, key string, resp *rpcpb.RangeResponse) error {
+	if len(resp.Kvs) == 0 {
+		return cli.Errorf(cli.ExitFailed, "key %q not found", key)
+	}
+	return p.Print(func(w *cli.Lines) { w.Write(resp.Kvs[0].Value) })
 }
 
 func newPut(s *settings) *cobra.Command {

@@ -53,7 +53,8 @@ With --interactive, it reads a command from each line of the standard input. wat
 arguments and flags of this command. progress prints the revision up to which all changes have been printed.
 
 A command after -- runs for each change. It finds these variables in its environment: ETCD_WATCH_REVISION,
-ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.
+ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted. A variable that
+would exceed 128 KiB is not set, because Linux could not start the command. Read such a value with get --raw.
 
 With --expired, the deletion of a key whose TTL has ended is printed as EXPIRED instead of DELETE. In other formats, the
 event has the field expired. The command finds true or false in COORDD_WATCH_EXPIRED. A revoke is an ordinary deletion,
@@ -224,15 +225,27 @@ func (e *watchEnded) Error() string { return "watch is canceled by the server" }
 // Unwrap returns the reason.
 func (e *watchEnded) Unwrap() error { return e.why }
 
+// maxVariableBytes is the length of the longest NAME=VALUE that Linux passes to a program.
+const maxVariableBytes = 128<<10 - 1
+
 // execute runs a command for an event.
 func (f *watchFlags) execute(ctx context.Context, p *cli.Printer, command []string, r *client.WatchResponse, e *kvpb.Event, at string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Env = append(os.Environ(),
 		fmt.Sprintf("ETCD_WATCH_REVISION=%d", r.Header.GetRevision()),
 		fmt.Sprintf("ETCD_WATCH_EVENT_TYPE=%q", e.Type),
-		fmt.Sprintf("ETCD_WATCH_KEY=%q", e.Kv.GetKey()),
-		fmt.Sprintf("ETCD_WATCH_VALUE=%q", e.Kv.GetValue()),
 	)
+	setQuoted := func(name string, text []byte) {
+		if variable := fmt.Sprintf("%s=%q", name, text); len(variable) <= maxVariableBytes {
+			c.Env = append(c.Env, variable)
+			return
+		}
+		// The command must not see the variable of an outer watch.
+		c.Env = slices.DeleteFunc(c.Env, func(variable string) bool { return strings.HasPrefix(variable, name+"=") })
+		p.Note("Warning: %s is not set for revision %d, because it would exceed 128 KiB", name, e.Kv.GetModRevision())
+	}
+	setQuoted("ETCD_WATCH_KEY", e.Kv.GetKey())
+	setQuoted("ETCD_WATCH_VALUE", e.Kv.GetValue())
 	if f.expired {
 		c.Env = append(c.Env, fmt.Sprintf("COORDD_WATCH_EXPIRED=%t", e.Expired))
 	}
