@@ -14,6 +14,9 @@ import (
 //	MsgHeartbeat   LogTerm   the ticks since the leader got the receiver's last response
 //	MsgReadIndex   LogTerm   the term of the member that asks
 //	MsgProp        Context   the mark of proposals with Proposal.Later
+//
+// Package cluster/splitbrain uses one more field, and has its accessors: Vote carries a listing in MsgPreVote, MsgVote,
+// MsgHeartbeat and MsgApp.
 
 // setAnnouncedPin tells a follower to keep the entries after the index need.
 func setAnnouncedPin(heartbeat *raftpb.Message, need uint64) { heartbeat.Index = &need }

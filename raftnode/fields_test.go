@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/coordd/coordd/internal/test/must"
 )
@@ -15,7 +16,7 @@ func TestReusedFieldsOnTheWire(t *testing.T) {
 	setAnnouncedPin(heartbeat, 7)
 	setUnheardTicks(heartbeat, 3)
 	if heartbeat.GetIndex() != 7 || announcedPin(heartbeat) != 7 {
-		t.Errorf("the hold is not in Index: %v", heartbeat)
+		t.Errorf("the pin is not in Index: %v", heartbeat)
 	}
 	if heartbeat.GetLogTerm() != 3 || unheardTicks(heartbeat) != 3 {
 		t.Errorf("the ticks are not in LogTerm: %v", heartbeat)
@@ -36,50 +37,67 @@ func TestReusedFieldsOnTheWire(t *testing.T) {
 
 // This test fails if a new version of package raft begins to set one of the reused fields.
 func TestRaftLeavesReusedFieldsEmpty(t *testing.T) {
-	// Member 1 is the only voter, and member 2 is a learner.
-	start := func(id uint64) *raft.RawNode {
-		storage := raft.NewMemoryStorage()
-		must.OK(t, storage.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
+	nodes := map[uint64]*raft.RawNode{}
+	logs := map[uint64]*raft.MemoryStorage{}
+	voters := []uint64{1, 2}
+	for _, id := range voters {
+		logs[id] = raft.NewMemoryStorage()
+		must.OK(t, logs[id].ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
 			Index:     new(uint64(5)),
 			Term:      new(uint64(1)),
-			ConfState: &raftpb.ConfState{Voters: []uint64{1}, Learners: []uint64{2}},
+			ConfState: &raftpb.ConfState{Voters: voters},
 		}}))
-		return must.Get(raft.NewRawNode(&raft.Config{
+		nodes[id] = must.Get(raft.NewRawNode(&raft.Config{
 			ID:              id,
 			ElectionTick:    10,
 			HeartbeatTick:   1,
-			Storage:         storage,
+			Storage:         logs[id],
+			MaxSizePerMsg:   1 << 20,
 			MaxInflightMsgs: 1,
+			PreVote:         true,
 		}))(t)
 	}
-	find := func(rd raft.Ready, kind raftpb.MessageType) *raftpb.Message {
-		for _, m := range rd.Messages {
-			if m.GetType() == kind {
-				return m
+	sent := map[raftpb.MessageType][]*raftpb.Message{}
+	exchange := func() {
+		for nodes[1].HasReady() || nodes[2].HasReady() {
+			for _, id := range voters {
+				rd := nodes[id].Ready()
+				must.OK(t, logs[id].Append(rd.Entries))
+				nodes[id].Advance(rd)
+				for _, m := range rd.Messages {
+					sent[m.GetType()] = append(sent[m.GetType()], m)
+					must.OK(t, nodes[m.GetTo()].Step(m))
+				}
 			}
 		}
-		t.Fatalf("there is no %v in %v", kind, rd.Messages)
-		return nil
 	}
 
-	leader := start(1)
+	leader, follower := nodes[1], nodes[2]
 	must.OK(t, leader.Campaign())
-	leader.Advance(leader.Ready())
+	exchange()
 	leader.Tick()
-	heartbeat := find(leader.Ready(), raftpb.MsgHeartbeat)
-	if heartbeat.Index != nil || heartbeat.LogTerm != nil {
-		t.Errorf("raft sets Index or LogTerm of a heartbeat: %v", heartbeat)
-	}
-
-	follower := start(2)
-	must.OK(t, follower.Step(heartbeat))
 	follower.ReadIndex([]byte("read"))
 	must.OK(t, follower.Propose([]byte("write")))
-	rd := follower.Ready()
-	if read := find(rd, raftpb.MsgReadIndex); read.LogTerm != nil {
-		t.Errorf("raft sets LogTerm of a read: %v", read)
-	}
-	if proposal := find(rd, raftpb.MsgProp); proposal.Context != nil {
-		t.Errorf("raft sets Context of a proposal: %v", proposal)
+	exchange()
+
+	for kind, fields := range map[raftpb.MessageType][]protoreflect.Name{
+		raftpb.MsgHeartbeat: {"index", "logTerm", "vote"},
+		raftpb.MsgReadIndex: {"logTerm"},
+		raftpb.MsgProp:      {"context"},
+		raftpb.MsgPreVote:   {"vote"},
+		raftpb.MsgVote:      {"vote"},
+		raftpb.MsgApp:       {"vote"},
+	} {
+		if len(sent[kind]) == 0 {
+			t.Errorf("raft has sent no %v", kind)
+		}
+		for _, m := range sent[kind] {
+			message := m.ProtoReflect()
+			for _, name := range fields {
+				if message.Has(message.Descriptor().Fields().ByName(name)) {
+					t.Errorf("raft sets the field %s of %v", name, m)
+				}
+			}
+		}
 	}
 }

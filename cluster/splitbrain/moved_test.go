@@ -164,6 +164,17 @@ func hearsListing(det *Detector, kind raftpb.MessageType, machine, changes uint6
 	return len(det.Filter(msgs, func() uint64 { return 2 })) == 1
 }
 
+// Members of other releases expect the listing in exactly this field and form.
+func TestListingOnTheWire(t *testing.T) {
+	urls := []string{"http://a:2380", "http://b:2380"}
+	sender := Detector{o: Options{Stored: func(uint64) ([]string, uint64) { return urls, 6 }}}
+	heartbeat := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()}
+	sender.AddListings([]*raftpb.Message{heartbeat})
+	if got, want := heartbeat.GetVote(), uint64(6<<32|0x5e5167df); got != want {
+		t.Errorf("Vote is %#x, want %#x: the changes, and the CRC-32 of the URLs", got, want)
+	}
+}
+
 func TestNewerAddressUnseats(t *testing.T) {
 	for _, kind := range []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgHeartbeat, raftpb.MsgApp} {
 		t.Run(kind.String(), func(t *testing.T) {
