@@ -115,7 +115,7 @@ at_once := -p $(jobs) -parallel $(jobs)
 # program has changed. make check runs go vet.
 test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test -vet=off -count 1 -timeout 20m
 
-# The flag with which a suite skips the tests that call testlong.Skip.
+# The flag with which a suite skips the tests that call testenv.SkipLong.
 short := $(if $(filter-out 0,$(SHORT)),-short)
 
 # Tests with members in their own process save an eighth of their time if they collect garbage less often. Tests of the
