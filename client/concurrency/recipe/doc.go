@@ -1,7 +1,8 @@
 // Package recipe provides barriers and queues, built from keys, transactions and watches.
 //
 // A [JobQueue] passes jobs to workers. If a worker dies, another one gets its job, so no job is
-// lost. A [Queue] passes values from producers to consumers, the oldest first, and each value to one
+// lost. [JobQueue.Serve] retries a job that fails, and sets it aside after a limit. A [Queue]
+// passes values from producers to consumers, the oldest first, and each value to one
 // consumer. A value is lost if its consumer dies. A [PriorityQueue] passes the value with the
 // smallest priority number first.
 //
@@ -27,6 +28,27 @@
 // when it arrives late.
 //
 // All keys below q/ belong to the queue q. So do not use q/x as the name of another queue.
+//
+// # Failed jobs
+//
+// When a job fails in Serve, one transaction records that, in one of two ways:
+//
+//   - It pauses the job. The claim gets the error as its value, and a TTL in place of the worker's lease. The job's
+//     key is written again with the same value, so its version is 1 + the number of failures.
+//   - It sets the job aside. It deletes the three keys of the job, and writes q/aside/ + id, with a line of JSON for the
+//     error and the attempts, followed by the job's value. Retry moves the job back in one transaction.
+//
+// So the cluster times each pause, and no worker waits or reads a clock. To Work, also in release 0.9.0, a paused job
+// is a claimed job, and finishing it leaves no key behind.
+//
+// No job is lost: at each revision, an unfinished job is below either q/jobs/ or q/aside/, until somebody drops it. A
+// transaction that a quota refuses changes nothing. The worker then tries one that needs less room, and at last
+// releases its claim.
+//
+// No failure counts twice, and no job is set aside twice for it: each of these transactions requires the mod revision
+// with which the claim was created, and changes or deletes the claim. So a repeated or late request has no effect, nor
+// has that of a worker that has lost its claim. Likewise, Retry and Drop require the mod revision of the key below
+// q/aside/.
 //
 // # Idle workers
 //

@@ -28,12 +28,9 @@ func ExampleJobQueue() {
 			log.Fatal(err)
 		}
 	}
-	err = q.Work(ctx, func(ctx context.Context, job *recipe.Job) error { // any number of processes may do this
-		if job.Runs > 5 {
-			log.Printf("giving up on %q", job.Value)
-			return nil
-		}
-		fmt.Println("a mail to", job.Value)
+	policy := recipe.RetryPolicy{Report: func(err error) { log.Print(err) }}
+	err = q.Serve(ctx, policy, func(ctx context.Context, job *recipe.Job) error { // any number of processes may do this
+		fmt.Println("a mail to", job.Value)           // after an error, the job would run again later
 		job.Then(client.OpPut("sent/"+job.Value, "")) // is written exactly once, when the job is finished
 		if job.Value == "bob" {
 			stop() // this worker ends after the job

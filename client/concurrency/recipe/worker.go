@@ -3,7 +3,6 @@ package recipe
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 
@@ -12,6 +11,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/client/internal/attempt"
+	"github.com/coordd/coordd/protocol/jobkeys"
 )
 
 const (
@@ -20,6 +21,8 @@ const (
 	jobPage = 50
 	// claimPage is the number of claims that a worker reads. It only counts the older ones.
 	claimPage = 32
+	// manyClaims is the number of claims above which a worker does not read them all. Each paused job has a claim.
+	manyClaims = 256
 	// claimable is the number of free jobs that a worker tries to claim in one transaction. It keeps
 	// the transaction below the limits of servers.
 	claimable = 8
@@ -35,8 +38,7 @@ type worker struct {
 }
 
 func newWorker(q *JobQueue, s *concurrency.Session) *worker {
-	// The name of the key does not contain the lease, because the line would then be listed as a lock.
-	return &worker{q: q, s: s, idleKey: fmt.Sprintf("%sworker-%016x", q.idle, rand.Uint64())}
+	return &worker{q: q, s: s, idleKey: q.idle + jobkeys.Worker(rand.Uint64())}
 }
 
 // view is what a worker has read of the queue.
@@ -91,10 +93,10 @@ func (v view) candidates() []string {
 }
 
 // look reads the queue. Jobs are claimed roughly in order, so it reads only the last claims and the jobs from there on.
-// It reads all claims if there are more older jobs than older claims.
+// It reads all claims if there are more older jobs than older claims, or searches them if they are many.
 //
 // If somebody deletes a claimed job, those numbers can be equal although an older job is free. That ends with the
-// claim, and a poll does not rely on the numbers.
+// claim, and a poll does not rely on the numbers unless the claims are many.
 func (w *worker) look(ctx context.Context, poll bool) (view, error) {
 	q := w.q
 	from, claimsRead := "", int64(claimPage) // from is the lowest id to read
@@ -113,24 +115,68 @@ func (w *worker) look(ctx context.Context, poll bool) (view, error) {
 		}
 		allJobs, allClaims := r.Responses[0].GetResponseRange().Count, r.Responses[1].GetResponseRange().Count
 		jobs, claims := r.Responses[2].GetResponseRange(), r.Responses[3].GetResponseRange()
+		v := view{rev: r.Header.Revision, claimed: allClaims, line: w.parseLine(r.Responses[4:])}
+		olderFree := (allJobs - jobs.Count) - (allClaims - claims.Count)
+		many := allClaims > manyClaims
 		switch {
-		case claims.More && from == "" && claimsRead == claimPage && !poll:
+		case claims.More && from == "" && claimsRead == claimPage && (!poll || many):
 			from = string(claims.Kvs[len(claims.Kvs)-1].Key[len(q.claims):])
 			claimsRead = 2 * claimPage
 		case claims.More:
 			claimsRead = claims.Count + claimPage
-		case allJobs-jobs.Count != allClaims-claims.Count:
+		case olderFree > 0 && many:
+			if v.free, err = q.freeBefore(ctx, from); len(v.free) > 0 || err != nil {
+				return v, err
+			}
+			from = "" // other workers were faster
+			claimsRead = claimPage
+		case olderFree != 0 && !many:
 			from = ""
 			claimsRead = allClaims + 2*claimPage
 		default:
-			return view{
-				rev:     r.Header.Revision,
-				free:    q.unclaimed(jobs.Kvs, claims.Kvs),
-				claimed: allClaims,
-				line:    w.parseLine(r.Responses[4:]),
-			}, nil
+			v.free = q.unclaimed(jobs.Kvs, claims.Kvs)
+			return v, nil
 		}
 	}
+}
+
+// freeBefore returns the ids of some of the oldest free jobs before an id. It halves the range of ids until few claims
+// are left in it, and keeps the first half that has more jobs than claims.
+func (q *JobQueue) freeBefore(ctx context.Context, end string) ([]string, error) {
+	count := func(prefix, from, to string) client.Op {
+		return client.OpGet(prefix+from, client.WithRange(prefix+to), client.WithCountOnly())
+	}
+	oldest, err := q.c.Get(ctx, q.jobs, client.WithPrefix(), client.WithKeysOnly(), client.WithLimit(1))
+	if err != nil || len(oldest.Kvs) == 0 {
+		return nil, err
+	}
+	from := string(oldest.Kvs[0].Key[len(q.jobs):])
+	for claims := int64(manyClaims + 1); claims > manyClaims && jobkeys.Revision(end)-jobkeys.Revision(from) > 1; {
+		middle := jobkeys.ID((jobkeys.Revision(from)+jobkeys.Revision(end))/2, 0)
+		r, err := q.c.Txn(ctx).Then(
+			count(q.jobs, from, middle),
+			count(q.claims, from, middle),
+			count(q.claims, middle, end),
+		).Commit()
+		if err != nil {
+			return nil, err
+		}
+		if claims = r.Responses[1].GetResponseRange().Count; r.Responses[0].GetResponseRange().Count > claims {
+			end = middle
+		} else {
+			from = middle
+			claims = r.Responses[2].GetResponseRange().Count
+		}
+	}
+	claims, err := q.c.Get(ctx, q.claims+from, client.WithRange(q.claims+end), client.WithKeysOnly())
+	if err != nil {
+		return nil, err
+	}
+	jobs, err := q.c.Get(ctx, q.jobs+from, client.WithRange(q.jobs+end), client.WithKeysOnly(), client.WithLimit(claims.Count+jobPage))
+	if err != nil {
+		return nil, err
+	}
+	return q.unclaimed(jobs.Kvs, claims.Kvs), nil
 }
 
 // unclaimed returns the ids of the jobs that have none of the claims.
@@ -177,12 +223,14 @@ func (w *worker) claim(ctx context.Context, ids []string, leave []client.Op) (*J
 	result := r.Responses[len(leave)].GetResponseTxn()
 	for _, id := range ids {
 		if result.GetSucceeded() {
+			kv := attempt.FirstKey(result.Responses[2])
 			return &Job{
-				Value: string(result.Responses[2].GetResponseRange().Kvs[0].Value),
-				Runs:  result.Responses[1].GetResponsePut().GetPrevKv().GetVersion() + 1,
-				q:     q,
-				id:    id,
-				token: r.Header.Revision,
+				ID:       id,
+				Value:    string(kv.Value),
+				Failures: kv.Version - 1,
+				Runs:     result.Responses[1].GetResponsePut().GetPrevKv().GetVersion() + 1,
+				q:        q,
+				token:    r.Header.Revision,
 			}, nil
 		}
 		if len(result.GetResponses()) > 0 {
