@@ -1,13 +1,15 @@
 // Command jobs adds jobs to a queue and runs them. A job stays in the queue until a worker has
-// finished it, so no job is lost when a worker dies.
+// finished it, so no job is lost when a worker dies. A job that fails is retried, and then set aside.
 //
 //	go run ./cmd/coordd cluster
 //	go run ./examples/jobs               # a worker; start as many as you like
-//	go run ./examples/jobs one two three # adds three jobs
+//	go run ./examples/jobs one bad three # adds three jobs, of which one fails
+//	go run ./cmd/coordd locks jobs       # shows the queue
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -37,23 +39,25 @@ func main() {
 		}
 	}
 	if len(os.Args) == 1 {
-		if err := q.Work(ctx, run); ctx.Err() == nil {
+		if err := q.Serve(ctx, policy, run); ctx.Err() == nil {
 			log.Fatal(err)
 		}
 	}
 }
 
-// run runs one job. The job may have run before, if its worker has died.
+// policy sets a job aside after 3 attempts, so that you soon see it. The default of 20 outlasts an outage of an hour.
+var policy = recipe.RetryPolicy{Attempts: 3, Report: func(err error) { log.Print(err) }}
+
+// run runs one job. The job may have run before, if it has failed or its worker has died.
 func run(ctx context.Context, job *recipe.Job) error {
-	if job.Runs > 5 { // it may be the job that kills the workers
-		log.Printf("giving up on job %q", job.Value)
-		return nil // removes it
-	}
 	fmt.Printf("run %d of job %q\n", job.Runs, job.Value)
+	if job.Value == "bad" {
+		return errors.New("this job always fails")
+	}
 	select {
 	case <-time.After(time.Second): // the work
 	case <-ctx.Done():
-		return ctx.Err() // another worker gets the job
+		return ctx.Err() // no failure: another worker gets the job
 	}
 	// If the work changes another system, send job.FencingToken() along, so that the system can refuse
 	// a worker that has lost the job. Results in coordd are written exactly once:

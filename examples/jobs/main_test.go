@@ -11,17 +11,18 @@ import (
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
-// Each job leaves its result.
+// Each job leaves its result, also behind a job that fails.
 func TestJobs(t *testing.T) {
 	testenv.SkipLong(t)
 	ctx, c := testnode.Context(t), testnode.Start(t).Client()
 	q := recipe.NewJobQueue(c, "jobs")
+	must.OK(t, q.Add(ctx, "bad"))
 	must.OK(t, q.Add(ctx, "one"))
 	must.OK(t, q.Add(ctx, "two"))
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	done := make(chan error, 1)
-	go func() { done <- q.Work(working, run) }()
+	go func() { done <- q.Serve(working, policy, run) }()
 	w := c.Watch(ctx, "results/", client.WithPrefix(), client.WithRev(1))
 	for _, want := range []string{"results/one", "results/two"} {
 		r, err := w.Next(ctx)
@@ -32,6 +33,6 @@ func TestJobs(t *testing.T) {
 	}
 	stop()
 	if err := <-done; err == nil {
-		t.Error("Work ended without a reason")
+		t.Error("Serve ended without a reason")
 	}
 }
