@@ -18,7 +18,8 @@
 //     the member. It returns what the member has to do.
 //
 // tables.go lists the replicated tables, and states how each is opened, flushed, compared, verified, restored and
-// downgraded. Package apply lists the kinds of entries with their traits.
+// downgraded. kinds_table.go lists the kinds of entries with their traits. [LeaseRights] decides what a caller may do
+// with leases, for the apply loop and for the member that receives a request (leaserights.go).
 //
 // # Determinism
 //

@@ -32,7 +32,7 @@ const (
 	callBytes = 128
 )
 
-// batcher sends the small calls of an endpoint in batches (package protocol), while there are many. Until its
+// batcher sends the small calls of an endpoint in batches (protocol/batch.go), while there are many. Until its
 // stream is open, calls are plain ones. So only those have to deal with connections.
 type batcher struct {
 	stream atomic.Pointer[batchStream] // nil unless it takes calls

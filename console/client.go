@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/client"
 )
 
-// newClient returns a client for packages history and revert, with the credentials in the context of a
+// newClient returns a client for packages browse and revert, with the credentials in the context of a
 // request. The caller must close it.
 func (v *visit) newClient(ctx context.Context) (*client.Client, error) {
 	return client.NewFromConn(visitorConn{v.conn, ctx})
@@ -42,7 +42,7 @@ func (c visitorConn) NewStream(
 	return c.ClientConnInterface.NewStream(metadata.NewOutgoingContext(ctx, md), d, method, opts...)
 }
 
-// keySets returns the spans of the scope for packages history and revert.
+// keySets returns the spans of the scope for packages browse and revert.
 func keySets(sc browse.Scope, c *client.Client) []browse.HistoryKeys {
 	var all []browse.HistoryKeys
 	for _, s := range sc {

@@ -595,7 +595,7 @@ func (c *stallingConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, met
 func TestSlowHistory(t *testing.T) {
 	s := newSite(t, nil)
 	s.put("a/old")
-	const firstWindow = 64 // of package history
+	const firstWindow = 64 // of package browse
 	for range 2 * firstWindow {
 		s.put("b")
 	}

@@ -7,7 +7,7 @@ package datadir
 // member has caught up with its cluster. The member then creates a mark beside them, and [OldSet.Remove] needs that
 // mark. So a removal needs no connection, and works whether the member runs or not.
 //
-// The package has no locks. A running member never opens the old files.
+// There are no locks. A running member never opens the old files.
 
 import (
 	"errors"

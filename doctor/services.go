@@ -25,7 +25,7 @@ type Problem struct {
 	Text  string `json:"text"` // printable sentences
 }
 
-// Services is the result of a search for jobs and groups, see package servicelist.
+// Services is the result of a search for jobs and groups, see package locklist.
 type Services struct {
 	Cut      string // why it is incomplete, or ""
 	troubled []service

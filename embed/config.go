@@ -300,8 +300,8 @@ func (o TLSOptions) used() bool {
 	return o.CertFile != "" || o.TrustedCAFile != "" || o.Auto
 }
 
-// AuditOptions describe the audit log, which has a line for each call. Package server/rpc describes
-// its format.
+// AuditOptions describe the audit log, which has a line for each call. The file server/rpc/audit.go describes its
+// format.
 type AuditOptions struct {
 	Path       string // file; "" disables the log
 	Reads      uint   // 1 logs each read, 100 logs one of 100, 0 logs none

@@ -63,7 +63,7 @@ type featureGates struct {
 }
 
 // newFeatureGates returns gates for the features in table, which it copies. It returns an error if a name or
-// stage is invalid, or if a feature is locked before GA.
+// stage is invalid, or if a feature is locked before stageGA.
 func newFeatureGates(table map[feature]featureSpec) (*featureGates, error) {
 	for f, s := range table {
 		switch {

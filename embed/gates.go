@@ -73,7 +73,7 @@ func idleGates(settings string) []feature {
 	return idle
 }
 
-// gates returns the value of a field with settings for package featuregate. Each text adds to the earlier ones.
+// gates returns the value of a field with settings for [featureGates.Set]. Each text adds to the earlier ones.
 func gates(p *string) *value {
 	v := text(p)
 	v.set = func(s string) error {

@@ -50,6 +50,8 @@
 //
 // # Format levels
 //
+// formatlevel.go lists the level that each feature needs.
+//
 // The [Level] of a cluster never falls. A release must apply nothing after the entry that raises the
 // level above its own, and must not open the data that result. One entry may raise the level by
 // several steps. A release of level 1 has no such check, and skips unknown entries and rows. So the

@@ -2,8 +2,8 @@ package member
 
 // This file lists the format level that each feature needs.
 //
-// Compare the level of a cluster with the constant of a feature, because several features share each level of package
-// member. Stored data and other releases depend on these values, so they never change.
+// Compare the level of a cluster with the constant of a feature, because several features share each [Level]. Stored
+// data and other releases depend on these values, so they never change.
 
 // A cluster may use a feature from its level on.
 const (

@@ -40,7 +40,7 @@ const (
 	// redialRate is the number of tries to connect per second. redialBurst broken streams in a row are
 	// opened again at once.
 	redialRate, redialBurst = 10, 2
-	// dialTimeout limits one try to connect. Package nettimeout reaches a member that needs longer.
+	// dialTimeout limits one try to connect. Package dial reaches a member that needs longer.
 	dialTimeout = 3 * time.Second
 	// onlyHandshake limits the handshakes for a single call, which gets no second try. Most callers give up earlier.
 	onlyHandshake = 20 * time.Second

@@ -63,6 +63,8 @@
 // A member whose data are wrong keeps its log, so Raft sends it no snapshot. It asks the leader for the
 // file (Transport.Data).
 //
+// A [TransferPacer] limits the rate at which a member sends data files (transfer.go).
+//
 // # Identity
 //
 // The header of every stream and of every call but Info carries the ids of the cluster, the caller
@@ -89,7 +91,7 @@
 // their first bytes or, with TLS, by the negotiated protocol.
 //
 // A try has failed after dialTimeout, but one such try for each URL continues beside the next ones
-// (package nettimeout). So slow DNS at either end delays a stream, and does not prevent it.
+// (package dial). So slow DNS at either end delays a stream, and does not prevent it.
 //
 // A stream's header also carries the peer URLs of the caller. A member that was down does not know
 // new members, and new addresses of others, but it must be able to answer them (Transport.meet).

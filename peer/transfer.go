@@ -4,9 +4,9 @@ package peer
 //
 // A file is sent in pieces of at most a megabyte. Before each piece, the sender of a Raft snapshot checks that it
 // still leads. Each sender yields to the WAL (package pace), and waits for the operator's limit, which all files of a
-// [TransferPacer] share. The bytes themselves pass unchanged. Package peer carries them.
+// [TransferPacer] share. The bytes themselves pass unchanged.
 //
-// The package starts no goroutine and has no lock of its own. Several files may be sent at once.
+// A TransferPacer starts no goroutine and has no lock of its own. Several files may be sent at once.
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxPiece is the largest number of bytes that a Pacer lets through at once.
+	// maxPiece is the largest number of bytes that a TransferPacer lets through at once.
 	maxPiece = 1 << 20
 	// piecesPerSecond makes the pieces smaller under a low limit. A long wait for one would look like a stall, and
 	// would hide the end of the leadership.
@@ -34,7 +34,7 @@ type TransferPacer struct {
 	leads func() bool   // reports whether this member is the leader
 }
 
-// NewTransferPacer returns a Pacer for a number of bytes per second. 0 means no limit.
+// NewTransferPacer returns a TransferPacer for a number of bytes per second. 0 means no limit.
 func NewTransferPacer(disk *pace.Pacer, bytesPerSecond int64, leads func() bool) TransferPacer {
 	if bytesPerSecond <= 0 {
 		return TransferPacer{Disk: disk, leads: leads}
@@ -49,7 +49,7 @@ func (p TransferPacer) File(ctx context.Context, file io.WriterTo) io.WriterTo {
 	return pacedFile{file, ctx, p}
 }
 
-// ForRepair returns a Pacer with the same limit, whose files need no leadership.
+// ForRepair returns a TransferPacer with the same limit, whose files need no leadership.
 func (p TransferPacer) ForRepair() TransferPacer {
 	p.leads = func() bool { return true }
 	return p

@@ -1,9 +1,9 @@
 package protocol
 
-// This part, the files batch*.go, defines what clients and members share about Calls.Batch, the stream that carries
+// This file and the files batch_*.go define what clients and members share about Calls.Batch, the stream that carries
 // many calls in one message.
 //
-// A plain gRPC call costs more processor time than a small write does. So the Go client sends the small calls of its
+// A plain gRPC call costs more CPU time than a small write does. So the Go client sends the small calls of its
 // goroutines over one stream to each member. A message contains what has collected while the one before was sent. No
 // timer fills it. The member runs each call by itself, through the handler of a plain call, and answers in any order.
 //

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// alarmStep is the shortest wait of an Alarm. It limits how often it looks at all calls.
+// alarmStep is the shortest wait of a BatchAlarm. It limits how often it looks at all calls.
 const alarmStep = time.Millisecond
 
 // BatchCall is a call that may have a deadline. Its methods run under the lock of its stream.

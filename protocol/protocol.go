@@ -1,6 +1,3 @@
-// Package protocol defines the names, limits and formats on which clients, proxies and members must agree.
-//
-// This package is not a supported API: programs should use client or embed.
 package protocol
 
 import (

@@ -1,7 +1,13 @@
-// Package secret derives all mTLS certificates of a cluster from one shared secret. Connections use plain mutual TLS,
-// and nobody has to be asked for a certificate.
+// Package secret derives all mTLS certificates of a cluster from one shared secret, and writes the files with secrets
+// and credentials. Connections use plain mutual TLS, and nobody has to be asked for a certificate.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Set] and [Source] hold the secrets, and [Server] and [Dialer] use them for connections.
+//   - [Gate] and [Record] check and record the credentials of clients.
+//   - The files files_*.go write the file with the secrets, and folders with credentials.
 //
 // # Terms
 //
@@ -64,6 +70,18 @@
 //   - Credentials end at their expiry, also on open connections.
 //   - Only certificates that a secret has signed enter the uses of a record, and only they add names that no user has.
 //   - A new cluster enables authentication before it gets its version, and so before any member serves.
+//
+// # Files
+//
+// Running programs read the file with the secrets and the folders with credentials at any time. Writing them takes no
+// lock, so only one process at a time may change a file or a folder.
+//
+//   - A file changes by one rename, after its content is durable. It keeps its owner and its mode, and
+//     a symbolic link keeps pointing to it.
+//   - No rename can replace two files. So a renewal keeps the key, and each reader finds a certificate
+//     and a key that fit. The key changes only with the generation, when the old pair is revoked.
+//   - A certificate is written before its key. So the folder of an interrupted run shows whose it is,
+//     and the next run completes it.
 //
 // # Goroutines and locks
 //

@@ -22,8 +22,8 @@
 //	Contents              reads the whole data file: checksums and snapshots (contents.go)
 //	access.Access         verifies the credentials of callers (users.go)
 //	authorizer            decides on this member what callers may do (authorizer.go)
-//	request.Proposer     replicates requests and returns their results
-//	request.ReadIndexer     makes local reads linearizable
+//	request.Proposer      replicates requests and returns their results
+//	request.ReadIndexer   makes local reads linearizable
 //	applyloop.Loop        applies committed entries, and installs or replaces the data (applier.go)
 //	applyloop.State       lets the other parts read the data
 //
@@ -36,9 +36,9 @@
 //	membership            connects to the other members, and publishes this one (members.go)
 //	admission.Controller  lets Raft run when this member may take part, and stores its addresses (admission.go)
 //	admission.Failover    times the election after the process of the leader has ended
-//	leader.Tracker    records the current leader
-//	leader.Handover   transfers the leadership to another voter
-//	leader.GrayDetector  lets the fittest voter lead, and finds sick voters and links (grayfailure.go)
+//	leader.Tracker        records the current leader
+//	leader.Handover       transfers the leadership to another voter
+//	leader.GrayDetector   lets the fittest voter lead, and finds sick voters and links (grayfailure.go)
 //	snapshots             exchanges data files with other members, at the rate of a peer.TransferPacer (snapshot.go)
 //
 // These look after the data:
@@ -48,14 +48,14 @@
 //	space.QuotaCounter    counts the bytes of prefixes with a quota while this member is the leader (quotas.go)
 //	retention             compacts the history automatically (compaction.go)
 //	integrity.Checker     compares the data of the members while this member is the leader (integrity.go)
-//	integrity.Scrubber        finds data that have changed on the disk
-//	integrity.Repairer       replaces the data of this member if they are wrong (integrity.go)
+//	integrity.Scrubber    finds data that have changed on the disk
+//	integrity.Repairer    replaces the data of this member if they are wrong (integrity.go)
 //	backup                saves snapshots at intervals (backup.go)
-//	backup.Archiver     writes the continuous archive while this member is the leader (archive.go)
+//	backup.Archiver       writes the continuous archive while this member is the leader (archive.go)
 //
 // These observe the member:
 //
-//	health.DiskWatchdog        finds disks that hang (health.go)
+//	health.DiskWatchdog   finds disks that hang (health.go)
 //	health.State          decides what the member serves and reports (health.go)
 //	health.Monitor        passes changes of that state to watches, waiting requests and the program
 //	reporting             describes this member, and collects the reports of the others (describe.go)
@@ -63,14 +63,14 @@
 //
 // # Requests
 //
-// [Keys] checks the permissions, the cost and the space of a write, and passes it to package proposal. If the caller
+// [Keys] checks the permissions, the cost and the space of a write, and passes it to request.Proposer. If the caller
 // stops waiting, the request may still be applied, so the outcome of the failed write is unknown.
 //
 // If the quota of a prefix may refuse a write, the member catches up and runs the checks between two batches, so the
 // values reach no WAL. A refused write with an id gets a stand-in in the log: a small, malformed put with that id. Its
 // stored rejection keeps late attempts from running.
 //
-// A serializable read uses the published state at once. A linearizable read first waits in package readindex.
+// A serializable read uses the published state at once. A linearizable read first waits in request.ReadIndexer.
 //
 // A member that lags does not know the latest permissions. Before it refuses a request, it catches up and checks
 // again. It may still answer a serializable read whose permission was revoked, but only from data of the same age.

@@ -34,7 +34,7 @@ func (s *Store) removeOne(index uint64) error {
 }
 
 // Purge removes every snapshot for which keep returns false, with its description, and what an
-// interrupted Receive or Remove has left. It skips indexes that are in use, see [Store.Receive].
+// interrupted Save or Remove has left. It skips indexes that are in use, see [Store.Save].
 func (s *Store) Purge(keep func(index uint64) bool) error {
 	names, err := s.fs.List(s.dir)
 	if err != nil {

@@ -24,7 +24,7 @@
 // # The rest of a damaged log
 //
 // [Read] refuses the same damage as Open. Its error lets offline tools read the records after the last
-// damage, if these provably continue a data file: see package walrest. No member starts from them.
+// damage, if these provably continue a data file: see [RestError]. No member starts from them.
 //
 // # Callers
 //

@@ -2,8 +2,8 @@ package account
 
 // This file changes the password of a user, for the CLI and the console.
 //
-// As in etcd, members accept a new password for a user who was created without one, but no login with it. This package
-// reports that case as an error.
+// As in etcd, members accept a new password for a user who was created without one, but no login with it.
+// [ChangePassword] reports that case as an error.
 
 import (
 	"context"

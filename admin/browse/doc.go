@@ -1,9 +1,14 @@
-// Package browse reads the versions of a key or a prefix through the client API. It needs only the
-// permission to read these keys.
+// Package browse reads keys for people, through the client API: as a tree of folders, and with their history. It needs
+// only the permission to read these keys.
 //
 // This package is not a supported API: programs should use client or embed.
 //
-// # Terms
+// Its parts are:
+//
+//   - [TreeReader] lists the keys and folders below a prefix (tree.go), within a [Scope] (scope.go).
+//   - [HistoryKeys] reads the versions of a key or a prefix. The following sections describe that part.
+//
+// # Terms of the history
 //
 // An event is a put or a deletion of one key. The compacted revision is the oldest one that the
 // cluster can read, and it has all events from there on. A survivor is a version that was written

@@ -1,9 +1,13 @@
-// Package locklist lists locks, semaphores and elections with their holders and waiters. The commands
-// locks and top and the console use it, so that they show the same.
+// Package locklist lists locks, semaphores, elections, periodic jobs and groups of instances. The CLI, the console and
+// the metrics use it, so that they show the same.
 //
 // This package is not a supported API: programs should use client or embed.
 //
-// Each lock is read at a revision of its own. Only [Read] starts goroutines, and waits for them.
+// Its parts are:
+//
+//   - [Find] and [Read] list locks, semaphores and elections with their holders and waiters. Each [Lock] is read at a
+//     revision of its own. Of these functions, only Read starts goroutines, and it waits for them.
+//   - [ServiceSearch] finds each [Job] and [Group], and decides which of them have a problem (services.go).
 package locklist
 
 import (

@@ -1,7 +1,13 @@
-// Package ownaddr guesses the address that a member advertises if it listens on all addresses, and has no setting
-// for its advertised URLs.
+// Package ownaddr determines the addresses that a member advertises.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Guesser] guesses the address of a member that listens on all addresses, and has no setting for its advertised
+//     URLs.
+//   - [Follower] decides when a running member moves to another address.
+//   - initial.go compares the peer URLs of a new member with its entry in --initial-cluster.
 //
 // # The guess
 //

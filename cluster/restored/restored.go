@@ -8,7 +8,7 @@
 //
 // [Replicas] lists the replicas of the earlier cluster, which a restore and a recovery do not take over.
 //
-// Both are files of package statefile in the member's directory. The package has no goroutines and no locks.
+// Both are state files (vfs.WriteState) in the member's directory. The package has no goroutines and no locks.
 package restored
 
 import (

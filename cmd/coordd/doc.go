@@ -1,7 +1,7 @@
 // Command coordd is both the server and the command-line client.
 //
 //	coordd [flags]          runs a member, with etcd's flags (see package embed)
-//	coordd cluster          runs three members on loopback, and causes faults (see packages local and chaos)
+//	coordd cluster          runs three members on loopback, and causes faults (see package local)
 //	coordd get, put, …      are the client (see package ctl)
 //	coordd completion       prints a completion script for a shell
 //	coordd version, sample-config, help
@@ -12,10 +12,10 @@
 //
 // # Structure
 //
-// Function main handles what concerns the process. The first SIGINT, SIGTERM or SIGHUP ends a
-// context, and the second one ends the process at once. Package interrupt ends a command that
-// blocks, and package fatal removes temporary copies of data before any abrupt end. Function run does
-// everything else. Its arguments include the environment and the output streams, so tests can call it.
+// Function main handles what concerns the process. The first SIGINT, SIGTERM or SIGHUP ends a context, and the second
+// one ends the process at once. Package cli ends a command that blocks, and removes temporary copies of data before any
+// abrupt end. Function run does everything else. Its arguments include the environment and the output streams, so tests
+// can call it. tracing.go exports the traces of the server.
 //
 // One goroutine sends the messages to systemd. A member is ready when it serves clients, so one that
 // is quarantined stays "activating". Each new status extends TimeoutStartSec to five minutes.

@@ -6,7 +6,7 @@ import { count, duration, label, moment, nameLabel, number, toBytes, unescaped, 
 import { Dialog, Empty, Icon, LeaseLink, NoMatch, Notice, Progress, Search, href, html, useLoad, useSettled } from "./ui.js";
 
 /**
- * These types are those of services.go and of package servicelist.
+ * These types are those of services.go and of package locklist.
  * @typedef {{check: string, text: string}} Problem
  * @typedef {{name: string, state: string, holder: string, period_ms: number, start: string, took_ms: number,
  *   next_due?: string, idle?: boolean, problem?: Problem}} Job

@@ -114,7 +114,7 @@ var files = []struct {
 	{InSnap, TakeoverData, fates{Refused, SetAside, Stays}},
 	{InSnap, ArchiveSpool, fates{Refused, SetAside, Stays}},
 	{InSnap, EtcdFiles, fates{Refused, SetAside, Stays}},
-	// Package osfile gives these names to a file that Windows replaces. The lock of the directory removes them.
+	// Package vfs gives these names to a file that Windows replaces. The lock of the directory removes them.
 	{InSnap, Data + ".replaced", fates{Refused, SetAside, Deleted}},
 	{InSnap, Data + ".discarded-*", fates{Refused, SetAside, Deleted}},
 

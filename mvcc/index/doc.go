@@ -3,6 +3,11 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
+// Its parts are:
+//
+//   - [Tree] is the index of the writer, and a [Snapshot] is that of readers.
+//   - shortcut.go describes which keys of an interval a reader needs, so that the store can leave out the others.
+//
 // # Nouns
 //
 // An [Entry] holds the changes of one key: the newest one, and the older ones that no compaction

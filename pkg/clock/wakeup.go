@@ -1,6 +1,6 @@
 package clock
 
-// This part, the files wakeup*.go, wakes a goroutine that waits for work.
+// This file wakes a goroutine that waits for work.
 
 import (
 	"context"

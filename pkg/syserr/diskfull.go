@@ -13,8 +13,7 @@ func IsFullDisk(err error) bool { return Is(err, syscall.ENOSPC) || Is(err, sysc
 // AdviseFullDisk marks the error of a full disk, if the text around it says what to do.
 func AdviseFullDisk(err error) error { return advised{err} }
 
-// HasFullDiskAdvice reports whether err has the mark of [AdviseFullDisk], or that of package vfs, which cannot import
-// this one.
+// HasFullDiskAdvice reports whether err has the mark of [AdviseFullDisk], or that of package vfs.
 func HasFullDiskAdvice(err error) bool { return errors.As(err, new(interface{ AdvisesRoom() })) }
 
 type advised struct{ error }

@@ -1,6 +1,11 @@
-// Package syserr recognizes errors of the operating system by their Unix names, also on Windows.
+// Package syserr recognizes errors of the operating system, also on Windows.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Is] recognizes an error by its Unix name.
+//   - [IsFullDisk] recognizes the errors of a full disk, which many parts can report (diskfull.go).
 //
 // Package syscall defines names such as ECONNREFUSED on Windows, too, but no system call returns these values there.
 package syserr

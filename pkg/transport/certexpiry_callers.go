@@ -15,7 +15,7 @@ const (
 	memory = 25 * time.Hour
 	// closedAfter is the time without a call of Note after which a certificate has no open connection.
 	closedAfter = 10 * time.Second
-	// maxCallers is the number of clients that Callers keeps, and of dependencies that it returns.
+	// maxCallers is the number of clients that CallerCerts keeps, and of dependencies that it returns.
 	maxCallers = 100
 )
 

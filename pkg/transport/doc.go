@@ -1,7 +1,13 @@
-// Package transport opens the listeners of a server, and loads and reloads TLS certificates. It serves http, https,
-// unix and unixs URLs, with gRPC and HTTP on one port.
+// Package transport opens the listeners of a server, and loads, reloads and monitors TLS certificates. It serves http,
+// https, unix and unixs URLs, with gRPC and HTTP on one port.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Listen] and [TLSOptions] provide listeners and their TLS. The following sections describe both.
+//   - [VerifiedCerts] and [CallerCerts] find the certificates whose expiry would break connections (certexpiry.go).
+//   - [MemoryNetwork] is a network without sockets (memnet.go).
 //
 // # From a URL to two servers
 //

@@ -1,11 +1,3 @@
-// Package userfile reads the files that a user names and that are needed whole, such as settings, certificates, keys
-// and passwords.
-//
-// This package is not a supported API: programs should use client or embed.
-//
-// A wrong name may be that of a device, a pipe without an end or a data file, so each read has a limit. The limit
-// counts the bytes that arrive, because pipes and devices have no size. There is no limit on time, because the writer
-// of a pipe may be waiting for a passphrase.
 package userfile
 
 import (

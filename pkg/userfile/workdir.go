@@ -1,13 +1,13 @@
 package userfile
 
-// This part, the files workdir*.go, keeps relative paths at their files when the program changes its working directory.
+// This file keeps relative paths at their files when the program changes its working directory.
 //
 // Whatever uses a path more than once takes [CurrentWorkDir] when it is created, and resolves the path against that
 // directory. Symbolic links in the path stay, because certificates are often rotated by replacing a link. Only the
 // directories of a member's data must not follow a link that changes: see [RealPath].
 //
 // The text of a link need not say where the link leads. On Linux, /proc/PID/root leads into the mounts of another
-// process, but its text is "/". So a path replaces another one only if both lead to the same file (links.go).
+// process, but its text is "/". So a path replaces another one only if both lead to the same file (workdir_links.go).
 
 import (
 	"context"
@@ -22,7 +22,7 @@ import (
 // maxSocketPath is the length of the longest path of a Unix socket on this system.
 const maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 
-// WorkDir is the working directory at one time. The zero Dir leaves all paths as they are.
+// WorkDir is the working directory at one time. The zero WorkDir leaves all paths as they are.
 type WorkDir struct {
 	// physical is the path without symbolic links.
 	physical string
@@ -30,9 +30,9 @@ type WorkDir struct {
 	logical string
 }
 
-// CurrentWorkDir returns the working directory. It returns the zero Dir if no absolute path leads there. For example,
-// sudo can start a program below a directory that is closed to its user, or a later mount can hide the directory. Then
-// only relative paths work.
+// CurrentWorkDir returns the working directory. It returns the zero WorkDir if no absolute path leads there. For
+// example, sudo can start a program below a directory that is closed to its user, or a later mount can hide the
+// directory. Then only relative paths work.
 func CurrentWorkDir() WorkDir {
 	physical, err := syscall.Getwd()
 	if err != nil || !same(".", physical) {

@@ -29,7 +29,8 @@ func RealPath(path string) string {
 // stay. If path leads to no file, it is returned unchanged.
 func FollowLinks(path string) string { return follow(path, maxLinks) }
 
-// follow is like Follow, but replaces a limited number of links. Texts can form a circle that the kernel does not take.
+// follow is like FollowLinks, but replaces a limited number of links. Texts can form a circle that the kernel does not
+// take.
 func follow(path string, links int) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil && same(path, target) {
 		return target

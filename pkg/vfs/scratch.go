@@ -9,11 +9,11 @@ package vfs
 //
 // # Invariant
 //
-// Once Abandon has begun, every call that tracks or forgets a copy blocks forever. So an owner that forgets its copy
-// before it renames it never publishes a half-removed directory, and it never reports the errors that the removal
+// Once AbandonScratch has begun, every call that tracks or forgets a copy blocks forever. So an owner that forgets its
+// copy before it renames it never publishes a half-removed directory, and it never reports the errors that the removal
 // causes.
 //
-// Any goroutine may call the functions. One mutex guards all state, and Abandon never releases it.
+// Any goroutine may call the functions. One mutex guards all state, and AbandonScratch never releases it.
 
 import (
 	"errors"
@@ -21,8 +21,8 @@ import (
 	"sync"
 )
 
-// attempts is the number of times that Abandon tries a removal. The owner of a directory still runs, and can create a
-// file in it meanwhile.
+// attempts is the number of times that AbandonScratch tries a removal. The owner of a directory still runs, and can
+// create a file in it meanwhile.
 const attempts = 5
 
 // tracked is one copy.
@@ -31,7 +31,7 @@ type tracked struct{ remove func() error }
 var (
 	mu     sync.Mutex
 	copies = map[*tracked]bool{}
-	// observer is the argument of Observe.
+	// observer is the argument of ObserveScratch.
 	observer = func(bool) {}
 )
 
@@ -61,7 +61,8 @@ func TrackScratch(path string) (forget func()) {
 	return TrackScratchFunc(func() error { return os.RemoveAll(path) })
 }
 
-// TrackScratchFunc is like [TrackScratch] for a copy with its own way of removal. remove must not call this package.
+// TrackScratchFunc is like [TrackScratch] for a copy with its own way of removal. remove must not call the functions of
+// this file.
 func TrackScratchFunc(remove func() error) (forget func()) {
 	mu.Lock()
 	defer mu.Unlock()
@@ -91,7 +92,7 @@ func forgetLocked(c *tracked) {
 }
 
 // ObserveScratch makes the package call f with true before the first copy is tracked, and with false after the last one
-// is forgotten. A program calls it at its start. f must not call this package.
+// is forgotten. A program calls it at its start. f must not call the functions of this file.
 func ObserveScratch(f func(exist bool)) {
 	mu.Lock()
 	defer mu.Unlock()

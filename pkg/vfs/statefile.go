@@ -10,7 +10,7 @@ package vfs
 // the next one reads a value that a power cut can still undo. It must sync the directory before it
 // acts on the value.
 //
-// The package has no locks. A file must have one writer at a time.
+// There are no locks. A file must have one writer at a time.
 
 import (
 	"bytes"
@@ -23,7 +23,7 @@ import (
 	"path/filepath"
 )
 
-// StateTempSuffix ends the name of the temporary file that an interrupted Write may leave.
+// StateTempSuffix ends the name of the temporary file that an interrupted WriteState may leave.
 const StateTempSuffix = ".tmp"
 
 // maxStateBytes is the size of the largest file.

@@ -94,7 +94,7 @@ func TestUnreadableIsNotMissing(t *testing.T) {
 	}
 }
 
-// Wherever Write fails, a power cut leaves the old or the new value. After success it leaves the new one.
+// Wherever WriteState fails, a power cut leaves the old or the new value. After success it leaves the new one.
 func TestPowerCut(t *testing.T) {
 	old, next := word(strings.Repeat("a", 3*vfs.SectorSize)), word(strings.Repeat("b", 2*vfs.SectorSize))
 	for after, done := 0, false; !done; after++ {
@@ -116,7 +116,7 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-// Write refuses a value that Read could not return.
+// WriteState refuses a value that ReadState could not return.
 func TestLimit(t *testing.T) {
 	testenv.SkipLong(t)
 	disk, largest := simfs.NewMem(), word(strings.Repeat("a", 16<<20-len("00000000 \"\"\n")))

@@ -9,7 +9,7 @@ const (
 	// clientPreface is what a client sends before its first frame.
 	clientPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-	// pingData tells the responses to Ping from those to the pings of gRPC.
+	// pingData tells the responses to PingFrame from those to the pings of gRPC.
 	pingData = "coordd\x00\x00"
 
 	// PingFrame is a PING frame: the length of the payload, type 6, no flags, stream 0, and the payload.
@@ -51,7 +51,7 @@ type FrameScanner struct {
 	goAway  bool
 }
 
-// ClientFrames returns a Scanner for the bytes of the client.
+// ClientFrames returns a FrameScanner for the bytes of the client.
 func ClientFrames() FrameScanner { return FrameScanner{payload: len(clientPreface)} }
 
 // Add adds the next bytes. It reports whether they complete a response to [PingFrame].

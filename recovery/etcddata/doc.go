@@ -3,11 +3,17 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
+// Its parts are:
+//
+//   - [Import] reads the data of etcd, and [Export] those of coordd.
+//   - replay.go applies the entries of etcd's log by etcd's rules.
+//   - members.go finds the members of a cluster of etcd in the files of a stopped member.
+//
 // # What is lost
 //
 // A member has its data file, and a WAL with the entries after it. [Import] and [Export] apply all these
 // entries with the state machine of package apply, so the result has everything that the member has ever
-// acknowledged. The entries of etcd have the outcomes that they have there, see package etcdrules.
+// acknowledged. The entries of etcd have the outcomes that they have there, see replay.go.
 //
 // That includes entries of which the member does not know whether they are committed. A client may have
 // a response to such a write, because the leader tells its followers later than its clients. If it has

@@ -3,7 +3,15 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
-// The package only decides when to call [rebuild.Rebuild] and [rebuild.Rejoin], which it never forces. So all their
+// Its parts are:
+//
+//   - [Obey] carries out the order.
+//   - [MachineOf] turns the settings of a member into a [rebuild.Machine], also for the commands rebuild and rejoin
+//     (machine.go).
+//
+// # What an order does
+//
+// [Obey] only decides when to call [rebuild.Rebuild] and [rebuild.Rejoin], which it never forces. So all their
 // guards apply. Until one of them has acted, or the order has proved to be none of its business, the member waits.
 //
 // # Terms

@@ -8,7 +8,7 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// record is what a member remembers across restarts. Package statefile stores it.
+// record is what a member remembers across restarts. vfs.WriteState stores it.
 type record struct {
 	ID      member.ID `json:"id"`
 	Cluster member.ID `json:"cluster"`

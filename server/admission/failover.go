@@ -14,7 +14,7 @@ import (
 const turnsPerTick = 10
 
 // Failover times the turns of quick elections, which replace a leader as soon as it is gone or silent.
-// Packages peer and grayfailure notice that, and package raftnode holds the election.
+// Packages peer and leader notice that, and package raftnode holds the election.
 type Failover struct {
 	controller *Controller
 	changed    func() <-chan struct{}

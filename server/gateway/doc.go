@@ -1,7 +1,16 @@
-// Package gateway serves the API over HTTP: the v3 API as JSON, with the paths and the format of etcd, and a REST API
-// with keys in paths for scripts and browsers. docs/http.md describes both for users.
+// Package gateway serves the API over HTTP, and has what the HTTP handlers of members and proxies share. It serves the
+// v3 API as JSON, with the paths and the format of etcd, and a REST API with keys in paths for scripts and browsers.
+// docs/http.md describes both for users.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Gateway] serves both APIs. The following sections describe it.
+//   - [Access] keeps out web pages of other origins, and those that use DNS rebinding (web*.go).
+//   - [RegisterProfiles] serves Go's profiles (profiles.go).
+//
+// # The handler
 //
 // A [Gateway] is an http.Handler. It calls the methods on a connection within the process, so its
 // callers have the same permissions, limits and errors as those of gRPC. [Serves] reports which paths

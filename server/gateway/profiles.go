@@ -3,7 +3,7 @@ package gateway
 // This file serves Go's profiles over HTTP, with the paths and parameters of net/http/pprof.
 //
 // A library must not import that package, because the import alone publishes the profiles on http.DefaultServeMux,
-// and so on the ports of the program that uses the library. This package changes only the mux that it is given.
+// and so on the ports of the program that uses the library. [RegisterProfiles] changes only the mux that it is given.
 //
 // # Paths below /debug/pprof/
 //

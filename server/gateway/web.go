@@ -1,8 +1,9 @@
 package gateway
 
-// This part, the files web*.go, contains the rules that the HTTP handlers of members and proxies share.
+// This file and the files web_*.go have the rules that the HTTP handlers of members and proxies share.
 //
-// [Access] keeps web pages out: those of other origins (origins.go), and those that use DNS rebinding (hosts.go).
+// [Access] keeps web pages out: those of other origins (web_origins.go), and those that use DNS rebinding
+// (web_hosts.go).
 
 import (
 	"fmt"

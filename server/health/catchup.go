@@ -1,6 +1,6 @@
 package health
 
-// This part, the files catchup*.go, follows members that lack much of the leader's data, for the logs and the reports.
+// This file follows members that lack much of the leader's data, for the logs and the reports.
 // It only observes: Raft decides what a member gets. Package doctor draws the conclusions.
 //
 // # Terms
@@ -30,7 +30,7 @@ package health
 //
 // # Goroutines and locks
 //
-// [CatchUpTracker.Run] is the only goroutine. Tracker.mu is never held during a call to another member.
+// [CatchUpTracker.Run] is the only goroutine. CatchUpTracker.mu is never held during a call to another member.
 
 import (
 	"cmp"

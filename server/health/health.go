@@ -1,18 +1,3 @@
-// Package health derives everything that a member says about its condition from one [State]: which calls it admits,
-// its status, its local alarms, and the answers to health checks. docs/monitoring.md has the table.
-//
-// This package is not a supported API: programs should use client or embed.
-//
-// A State is a value with facts that the parts of the member have published. Collecting them waits neither for a
-// disk nor for another member, so each call can do it.
-//
-// New requests read the state themselves, so no refusal comes late. A [Monitor] serves those that already wait.
-// The goroutines are [Monitor.Run], which starts [ContactProbe.Run], and [LagProbe.Run].
-// Monitor.mu is taken before Changes.mu, and before the lock of the watch hub.
-//
-// A voter is cut off when no leader has answered it for three election timeouts. It then sends its clients away. Mere
-// slowness refuses nobody by default, because some clients have only one endpoint. A replica times reads to find out
-// whether it lags, and has no leader after one election timeout without a message.
 package health
 
 import (
@@ -37,7 +22,7 @@ type State struct {
 
 	Damage   string // it has found damage in its data
 	Split    string // two clusters have both served
-	Slow     string // it refuses the clients of other machines, see package grayfailure
+	Slow     string // it refuses the clients of other machines, see leader.GrayDetector
 	Corrupt  bool   // the whole cluster has the alarm CORRUPT
 	Removed  bool   // it has applied its own removal, and stops soon
 	NoLeader bool

@@ -1,6 +1,6 @@
 package health
 
-// This part, the files report*.go, collects what members say about themselves, for the call Describe.
+// This file and the files report_*.go collect what members say about themselves, for the call Describe.
 //
 // A report is the state of one member. It has only facts that the parts of the member have
 // published, so it needs neither a disk nor another member. It waits a moment for [Handshakes].

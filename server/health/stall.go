@@ -1,7 +1,7 @@
 package health
 
-// This part, the files stall*.go, detects disks that hang, and decides whether the clients of their member should move
-// to another one.
+// This file and the files stall_*.go detect disks that hang, and decide whether the clients of their member should
+// move to another one.
 //
 // A [WatchedDisk] knows the operations that are running on it. It hangs while one of them has been running for longer
 // than its limit. Time is counted in looks of the [DiskWatchdog], so a process that was paused does not blame its disk.
@@ -15,7 +15,7 @@ package health
 // hand over to it.
 //
 // [DiskWatchdog.Run] looks at the disks. During a hang, a second goroutine asks the other members, which takes time.
-// Disk.mu is never held during an operation.
+// WatchedDisk.mu is never held during an operation.
 
 import (
 	"context"

@@ -20,7 +20,7 @@ type Relief struct {
 }
 
 // Relieve implements Relieve of [DiskWatchdog]. If only its data disk hangs, this member may still lead,
-// until package grayfailure has handed over.
+// until leader.GrayDetector has transferred leadership.
 func (r Relief) Relieve(ctx context.Context) (serves, fit bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()

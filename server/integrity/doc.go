@@ -1,6 +1,14 @@
-// Package integrity detects data corruption by comparing the checksums of the members.
+// Package integrity detects corrupt data, and repairs a member's data file with that of another member.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Checker] compares the checksums of the members. The following sections describe it.
+//   - scrub.go finds damage in the parts of the data file that nobody reads.
+//   - [Repairer] replaces a corrupt data file with the one that the [RepairSource] of another member sends (repair.go).
+//
+// # Why members compare
 //
 // Members apply the same entries, so they must hold the same data. If they do not, a program error, a
 // broken memory or a broken disk has changed the data of one of them, and its answers are wrong.
@@ -43,10 +51,10 @@
 //
 // # What a diverged member does
 //
-// The other members continue. The diverged member serves no client, because its answers may be wrong.
-// If it is the leader, it first transfers the leadership. Then it replaces its data file by that of the
-// leader, and clears the alarm. It keeps its log and its vote, which are not affected. Package
-// server/integrity contains this part, and the repair of a damaged file.
+// The other members continue. The diverged member serves no client, because its answers may be wrong. If it is the
+// leader, it first transfers the leadership. Then it replaces its data file by that of the leader, and clears the
+// alarm. It keeps its log and its vote, which are not affected. repair.go has this part, and the repair of a damaged
+// file.
 //
 // The leader sends its file to one member at a time, and only after a majority has agreed with its own
 // changes and with all of its rows since the difference was found. So wrong data cannot spread.
@@ -61,7 +69,6 @@
 //
 // # Goroutines and locks
 //
-// [Checker.Run] is the only goroutine that lasts. It starts one for each member that it asks, and waits
-// for them. Windows.mu guards the checksums of this member. It is not held during a call of another
-// package.
+// [Checker.Run] is the only goroutine of the comparisons that lasts. It starts one for each member that it asks, and
+// waits for them. Windows.mu guards the checksums of this member. It is not held during a call of another package.
 package integrity

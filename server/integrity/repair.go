@@ -1,6 +1,6 @@
 package integrity
 
-// This part, the files repair*.go, repairs a member's corrupt data file by replacing it with that of another member.
+// This file repairs a member's corrupt data file by replacing it with that of another member.
 // Raft sends no snapshot to such a member, because its log is right. So its [Repairer] asks the [RepairSource] of
 // another member for the data file.
 //
@@ -10,7 +10,7 @@ package integrity
 // alarm names it, and the changes of the two members agree in all windows that both have completed. So one sound copy
 // is enough. The sender verifies its file while it sends it, and the receiver when it opens it.
 //
-// If members differ although their files are sound, only a majority shows who is right, see package integrity. Then
+// If members differ although their files are sound, only a majority shows who is right, see the package comment. Then
 // the leader sends its file, after a majority has agreed with it.
 //
 // # The alarm

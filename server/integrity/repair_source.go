@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/server/applyloop"
 )
 
-// catchUpTime is how long a Source waits for the entries that the asking member has applied.
+// catchUpTime is how long a RepairSource waits for the entries that the asking member has applied.
 const catchUpTime = 5 * time.Second
 
 // RepairSource sends the data file of this member to members whose data are wrong: to one voter and one learner at a

@@ -204,7 +204,7 @@ func (c *Checker) compareAt(ctx context.Context, e electorate, rev int64) (r row
 // conclude logs and reports the comparison at rev, which began after the entry at index.
 func (c *Checker) conclude(ctx context.Context, r rowRound, rev int64, index uint64) {
 	switch {
-	case ctx.Err() != nil, errors.As(r.err, new(mvcc.Damage)): // package repair acts on damage
+	case ctx.Err() != nil, errors.As(r.err, new(mvcc.Damage)): // the Repairer acts on damage
 		return
 	case r.err != nil:
 		c.Logger.Warn("failed to compute the checksum of the rows", zap.Int64("revision", rev), zap.Error(r.err))

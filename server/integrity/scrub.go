@@ -3,7 +3,7 @@ package integrity
 // This file finds damage in the parts of the data file that nobody reads. It compares the whole file with the
 // checksum that the file contains: once a day, and after a start that has not read all rows.
 //
-// The backend records what it finds, as it does for each read. Package repair acts on that.
+// The backend records what it finds, as it does for each read. The [Repairer] acts on that.
 //
 // A member stops if it cannot tell which keys are damaged, or cannot write its file.
 

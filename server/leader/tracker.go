@@ -1,27 +1,3 @@
-// Package leader tracks which member leads the cluster, and transfers leadership to another voter.
-//
-// This package is not a supported API: programs should use client or embed.
-//
-// A [Tracker] lets the parts of a member wait for a change of the leader. A [Handover] causes such a change, which
-// spares the cluster an election timeout: on request, before the leader stops, and before it is removed. Package
-// grayfailure decides when a running leader should be replaced.
-//
-// # Terms
-//
-// A leader retires when it chooses a successor and hands over to it. The rank of a voter expresses how much it is
-// preferred as the successor. A voter is active if it has answered the leader in the current election timeout.
-//
-// # Invariants
-//
-//   - A chosen successor is a connected, active voter that is not receiving a snapshot. Its rank counts only if it has
-//     almost all entries, because the leader accepts no writes while the successor catches up.
-//   - MoveLeader first tries to write the remaining time of leases to the log, so that the handover extends none.
-//   - Retire, Depose and SaveTTLs return after at most one election timeout, also if they have failed.
-//
-// # Goroutines and locks
-//
-// The package starts no goroutine. Raft's drive loop calls [Tracker.Set], and any goroutine may call the other methods.
-// Nothing blocks while the mutex of the Tracker is held. A Handover has no state of its own.
 package leader
 
 import (

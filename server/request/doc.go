@@ -1,6 +1,17 @@
-// Package request replicates the requests of a member through Raft, and returns their results to the callers.
+// Package request takes the requests of a member through Raft: it admits and proposes writes, returns their results to
+// the callers, and makes reads linearizable.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Proposer] replicates writes, and [ChangeLog] changes of the members. The following sections describe both.
+//   - [ReadIndexer] makes local reads linearizable (readindex.go).
+//   - [CostLimiter] refuses or queues costly writes before they are proposed (cost.go).
+//   - [FutureRevisions] notices clients whose revisions are far ahead of the cluster (future.go).
+//   - [WallClock] is the time with which a leader dates writes and the archive (wallclock.go).
+//
+// # Proposals
 //
 // A [Proposer] assigns an id to a request, encodes it and passes it to Raft. The caller waits for that id in package
 // wait. The apply loop of every member applies the committed entry, and that of the proposing member also returns the
@@ -25,5 +36,5 @@
 //
 // Each request runs on the goroutine of its caller. One goroutine runs [Proposer.RunLulls], so that requests with a
 // timely result need no timer. Only the apply loop calls [Proposer.Reached] and [Proposer.Skipped], which publish its
-// progress through an atomic pointer. The package has no mutex.
+// progress through an atomic pointer. A Proposer has no mutex.
 package request

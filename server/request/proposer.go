@@ -33,7 +33,7 @@ const maxApplyLag = 5000
 // maxRevokeLag is the same limit for revokes of leases if they have priority. A revoke frees space.
 const maxRevokeLag = 2 * maxApplyLag
 
-// errReadOnly is the refusal of Options.ReadOnly. Clients do not retry a call that fails with its code.
+// errReadOnly is the refusal of ProposerOptions.ReadOnly. Clients do not retry a call that fails with its code.
 var errReadOnly = status.Error(codes.FailedPrecondition,
 	"coordd: this is a read-only copy from `coordd backup open`: send changes to the real cluster")
 

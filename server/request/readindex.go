@@ -4,7 +4,7 @@ package request
 //
 // A reader calls [ReadIndexer.Wait], and then reads the published state of its member. Readers wait in rounds. In a
 // round, the member asks the leader for its commit index, and waits until it has applied that index. So many readers
-// cost one exchange with the leader. Serializable reads do not use this package.
+// cost one exchange with the leader. Serializable reads do not wait here.
 //
 // # Invariants
 //
@@ -57,7 +57,7 @@ type ReadIndexer struct {
 	answers sync.Map // ReadIndex request id -> chan uint64
 }
 
-// NewReadIndexer returns an Indexer. Its readers wait until Run is called.
+// NewReadIndexer returns a ReadIndexer. Its readers wait until Run is called.
 func NewReadIndexer(o ReadIndexOptions) *ReadIndexer {
 	return &ReadIndexer{o: o, rounds: readRounds{wake: make(chan struct{}, 1)}}
 }

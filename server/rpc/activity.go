@@ -1,15 +1,15 @@
 package rpc
 
-// This part, the files activity*.go, counts what the clients of a member do, for the call Activity.
+// This file and the files activity_*.go count what the clients of a member do, for the call Activity.
 //
-// It counts only during a measurement: the time for which one caller has asked. At other times a
+// They count only during a measurement: the time for which one caller has asked. At other times a
 // call costs one atomic load. The memory of a measurement is bounded, whatever the number of keys
-// and clients. It keeps counters for the most frequent names only, see tally.
+// and clients. A measurement keeps counters for the most frequent names only, see tally.
 //
 // At most 16 measurements run at once. A latency is exact within 10 %. Beyond 512 names in a table,
 // rare ones are missing, and a count is too low by at most 0.2 % of the total.
 //
-// The package has no goroutines. Recorder.mu is taken before measurement.mu, and neither is held
+// The recorder has no goroutines. activityRecorder.mu is taken before measurement.mu, and neither is held
 // during a call of another package.
 
 import (

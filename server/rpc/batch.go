@@ -289,8 +289,8 @@ func (b *batchStream) run(c *batchCall, decode func(any) error) {
 	b.notify()
 }
 
-// answer queues an answer. It keeps large responses to reads out of the way of other calls, as package batch describes.
-// The caller holds b.mu.
+// answer queues an answer. It keeps large responses to reads out of the way of other calls, as protocol/batch.go
+// describes. The caller holds b.mu.
 func (b *batchStream) answer(a protocol.BatchAnswer) {
 	largeRead := a.Read && a.Large()
 	if largeRead && b.small {

@@ -4,6 +4,14 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
+// Its parts are:
+//
+//   - [Services] implements the methods. The following sections describe how it serves a call.
+//   - methods.go has a row for each method: who may call it, in which states, and how it is limited and audited.
+//   - [AuditLog] records who did what (audit.go).
+//   - activity.go counts what clients do, for the call Activity.
+//   - [ConnTable] divides the connections that a member may have open among its clients (conntable.go).
+//
 // # Who calls what
 //
 // [New] returns the services of one member. It reaches the member through [Node] and the small
@@ -34,7 +42,7 @@
 //  7. The service answers.
 //  8. The wrapper translates its error to a gRPC status.
 //  9. The wrapper counts the status code, and logs the call without values if it was slow
-//     (slow.go). The audit log gets a line (package server/rpc).
+//     (slow.go). The audit log gets a line (audit.go).
 //
 // The gate refuses a call in these cases:
 //
@@ -74,7 +82,7 @@
 //
 // # Connections that make room
 //
-// Near the limit of open files, package connshare chooses idle connections. Their clients get a GOAWAY frame (ping.go).
+// Near the limit of open files, the [ConnTable] chooses idle connections. Their clients get a GOAWAY frame (ping.go).
 // Calls that cross it are served, except Lock and Campaign with the lease 0. Their session would belong to a connection
 // that its client is about to close. The session of a Hold stream belongs to the stream, which keeps the connection
 // open.
@@ -92,7 +100,7 @@
 //
 // # Permissions
 //
-// Package server/rpc has a row for each method. A method without a row is refused. A row
+// methods.go has a row for each method. A method without a row is refused. A row
 // does not have the keys: they are checked where they are read or written, by the node, by the watch
 // hub and by package apply. The context carries the caller there (package auth).
 //

@@ -1,7 +1,7 @@
 package rpc
 
-// This part, the files methods*.go, has one row for each gRPC method of a member: who may call it, in which states the
-// member answers it, and how it is limited and audited. Package rpc reads a row once, when it registers the method.
+// This file has one row for each gRPC method of a member: who may call it, in which states the
+// member answers it, and how it is limited and audited. A row is read once, when its method is registered.
 
 import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -15,10 +15,10 @@ import (
 // methodRow describes a method.
 type methodRow struct {
 	Need methodNeed
-	// Recheck is set if this member answers from its own state, and only package rpc checks the need. It checks again
+	// Recheck is set if this member answers from its own state, and only this package checks the need. It checks again
 	// before it sends the answer, which may be newer than a change of the caller's rights.
 	Recheck bool
-	// CatchUp is set if the method changes the whole cluster, and only package rpc checks the need. This member first
+	// CatchUp is set if the method changes the whole cluster, and only this package checks the need. This member first
 	// applies all changes of rights that were committed before the call.
 	CatchUp bool
 

@@ -21,7 +21,7 @@ const (
 	needEach
 	// needUser allows all users.
 	needUser
-	// needKeys allows users with permissions for the keys that the request uses. Package rpc only
+	// needKeys allows users with permissions for the keys that the request uses. This package only
 	// checks that the caller is a user. The keys are checked where they are read or written: by
 	// package server, by package apply, and for watchers by the watch hub.
 	needKeys

@@ -1,6 +1,16 @@
-// Package space keeps a member's data file within its quota and its disk, and returns free pages to the file system.
+// Package space limits the space that a member's data take: it enforces the quota and the reserve of the disk, compacts
+// the history, and returns free pages to the file system.
 //
 // This package is not a supported API: programs should use client or embed.
+//
+// Its parts are:
+//
+//   - [Quota] and [Reserve] keep the data file within its quota and its disk. The following sections describe both.
+//   - [Defragmenter] returns free pages to the file system (defrag.go).
+//   - [AutoCompact] removes the history that a [Retention] does not keep (retention.go).
+//   - [QuotaCounter] counts the bytes below the prefixes that have a quota (quotacount.go).
+//
+// # Admission
 //
 // A committed request must be written, also after each restart. So a member decides before it proposes a request
 // whether the request fits. Deletions and compactions are the way out of a full disk, but they need space
@@ -44,6 +54,6 @@
 //
 // # Goroutines and locks
 //
-// The caller runs [Quota.Run] and [Defragmenter.Run]. Any goroutine may call the other methods. Requests without
-// credit take turns to renew it, and their wait ends with their context.
+// The caller runs [Quota.Run] and [Defragmenter.Run]. Any goroutine may call the other methods of these types and of
+// [Reserve]. Requests without credit take turns to renew it, and their wait ends with their context.
 package space

@@ -9,8 +9,8 @@ package space
 //
 //   - Only the leader begins a count, and it runs one at a time.
 //   - A result takes effect only through the log, so all members refuse the same writes.
-//   - A Counter has no state. A count stays due in the replicated table until its result is applied, so it is repeated
-//     after a failure or a change of the leader.
+//   - A QuotaCounter has no state. A count stays due in the replicated table until its result is applied, so it is
+//     repeated after a failure or a change of the leader.
 //
 // # Goroutines and locks
 //

@@ -1,6 +1,6 @@
 package space
 
-// This part, the files retention*.go, implements auto-compaction, so that the history of a cluster does not grow
+// This file and the files retention_*.go implement auto-compaction, so that the history of a cluster does not grow
 // without limit.
 //
 // A [Retention] keeps the history of a period, or a number of revisions. Every member runs [AutoCompact], but
@@ -26,7 +26,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 )
 
-// Retention determines which history is kept. The zero Policy keeps all. Only one field may be set.
+// Retention determines which history is kept. The zero Retention keeps all. Only one field may be set.
 type Retention struct {
 	Period    time.Duration // keep the revisions of this period
 	Revisions int64         // keep this number of revisions before the current one
@@ -96,7 +96,7 @@ func AutoCompact(ctx context.Context, p Retention, m CompactionMember, lg *zap.L
 	}
 }
 
-// compactor is the state of Run.
+// compactor is the state of AutoCompact.
 type compactor struct {
 	policy  Retention
 	member  CompactionMember

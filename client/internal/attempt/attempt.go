@@ -1,6 +1,10 @@
-// Package attempt repeats writes whose replies were lost. [Repeat] is for transactions with
-// conditions that make a late arrival harmless. A [Key] adds such a condition to the creation of a
-// key.
+// Package attempt repeats writes whose replies were lost, and interprets the errors of failed attempts.
+//
+//   - [Repeat] is for transactions with conditions that make a late arrival harmless.
+//   - A [Key] adds such a condition to the creation of a key.
+//   - [MayPass] and [AtLimit] classify errors, and [EndCause] is for operations that ended because of their context.
+//
+// # Late requests
 //
 // A request whose reply was lost can still arrive after the client has repeated it, used the new
 // key and deleted it. Without a condition, the late request would create the key again. So each

@@ -1,8 +1,7 @@
-// Package cli has the errors of commands: their exit codes, their texts, and the next steps that they advise. A step
-// comes from [Advise], or else from the tables of this package.
-//
-// This package is not a supported API: programs should use client or embed.
 package cli
+
+// This file has the errors of commands: their exit codes, their texts, and the next steps that they advise. A step
+// comes from [Advise], or else from the tables of this package.
 
 import (
 	"cmp"

@@ -1,15 +1,15 @@
 package cli
 
-// This part, the files fatal*.go, removes the temporary copies of data, which package scratch knows, before the process
+// This file removes the temporary copies of data, which vfs.TrackScratch records, before the process
 // ends abruptly. It does not change how the process ends.
 //
 // There are three such ends:
 //
 //   - The program decides to end, as after a second SIGINT. It calls [Cleanup] first.
-//   - A signal such as SIGQUIT makes Go print its stacks and exit with 2. This package catches the signal, calls Clean,
-//     and raises the signal again.
-//   - A write to a closed standard output or error kills the process by SIGPIPE. Sockets cause that signal, too, so
-//     this package discards it. The write then fails, and its caller passes the error to [FatalAfterWrite].
+//   - A signal such as SIGQUIT makes Go print its stacks and exit with 2. [WatchFatal] catches the signal, calls
+//     Cleanup, and raises the signal again.
+//   - A write to a closed standard output or error kills the process by SIGPIPE. Sockets cause that signal, too, so it
+//     is discarded. The write then fails, and its caller passes the error to [FatalAfterWrite].
 //
 // The signals are caught only while a copy exists. At all other times, SIGQUIT works even if the process is stuck.
 // One goroutine receives them, and ends with the process.

@@ -1,7 +1,6 @@
 package cli
 
-// This part, the files terminal*.go, talks to the person who runs a command. It reads the standard input and passwords
-// until an interrupt, and writes progress and warnings to the standard error.
+// This file reads the standard input until an interrupt.
 
 import (
 	"context"

@@ -11,6 +11,15 @@
 // context that ends at SIGINT, SIGTERM or SIGHUP. It passes the error to [Report], which prints it
 // and returns the exit code.
 //
+// # Parts
+//
+// Besides the files of the commands, there are these parts:
+//
+//   - ops_*.go turn the flags of get, put and del, and the script of txn, into operations on keys.
+//   - ls_listing.go reads the entries of ls.
+//   - lockview_*.go print locks, periodic jobs and groups.
+//   - frozen.go serves a data file as a read-only cluster, for backup open.
+//
 // # How a command works
 //
 // Each command creates a client and sends one request, which must finish within --command-timeout.

@@ -43,7 +43,7 @@ type frozenCopy struct {
 	Node     *embed.Node `json:"-"`
 
 	metrics prometheus.Gatherer
-	// ownCalls is the number of calls that Serve has made.
+	// ownCalls is the number of calls that serveFrozen has made.
 	ownCalls float64
 }
 

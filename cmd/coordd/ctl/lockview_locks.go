@@ -1,6 +1,6 @@
 package ctl
 
-// This part, the files lockview*.go, prints a [lockListing] of locks, periodic jobs and groups in each output format.
+// The files lockview_*.go print a [lockListing] of locks, periodic jobs and groups in each output format.
 
 import (
 	"fmt"

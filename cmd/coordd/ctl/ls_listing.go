@@ -1,11 +1,11 @@
 package ctl
 
-// This file reads the entries of the command ls through a client. Package keytree explains folders and levels.
+// This file reads the entries of the command ls through a client. Package browse explains folders and levels.
 //
 // A folder that lies within one response is counted and opened from that response. The last folder of a response is
 // carried over to the next one, and only a folder that fills a response needs reads of its own. So many small folders
-// cost few calls. A listing keeps at most two responses for each open folder. The package has no goroutines and no
-// locks of its own.
+// cost few calls. A listing keeps at most two responses for each open folder. It has no goroutines and no locks of its
+// own.
 
 import (
 	"bytes"
@@ -34,9 +34,9 @@ const (
 type lsEntry struct {
 	Key    []byte `json:"key"`
 	Folder bool   `json:"folder"`
-	// Keys is the number of keys. It is set with Listing.Count.
+	// Keys is the number of keys. It is set with lsListing.Count.
 	Keys *int64 `json:"keys,omitempty"`
-	// Bytes is the size of the values. It is set with Listing.Size.
+	// Bytes is the size of the values. It is set with lsListing.Size.
 	Bytes *int64 `json:"bytes,omitempty"`
 
 	Depth int    `json:"-"` // number of listed folders that contain the entry

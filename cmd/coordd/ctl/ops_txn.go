@@ -1,7 +1,7 @@
 package ctl
 
-// This part, the files ops*.go, turns text into operations on keys: the flags of get, put and del, and the script of
-// txn, whose lines have the same flags. It sends no requests.
+// The files ops_*.go turn text into operations on keys: the flags of get, put and del, and the script of
+// txn, whose lines have the same flags. They send no requests.
 
 import (
 	"bufio"

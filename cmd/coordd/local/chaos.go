@@ -1,7 +1,7 @@
 package local
 
-// This part, the files chaos*.go, causes faults in a local cluster under a load, and checks what its client sees
-// meanwhile. It does the work of coordd cluster chaos.
+// This file and the files chaos_*.go cause faults in a local cluster under a load, and check what its client sees
+// meanwhile. They do the work of coordd cluster chaos.
 //
 // A round causes one fault, undoes it, waits until all members serve and the load has made progress, and then checks
 // the writes on each member. So a later wipe cannot hide what a member has lost. The seed determines the kind, the

@@ -2,6 +2,11 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
+// Its parts are:
+//
+//   - [Run] supervises the members, each of which calls [RunMember]. The following sections describe both.
+//   - [RunChaos] causes faults under a load, and checks what its client sees meanwhile (chaos.go).
+//
 // # Processes
 //
 // The supervisor is the process that calls [Run]. Each member is a child process of the same program, which calls

@@ -27,7 +27,7 @@ func (o *founderFlags) register(f *pflag.FlagSet) {
 }
 
 // newMemberDir returns the directories for the values of --name, --data-dir and --wal-dir. It refuses a name that the
-// member would refuse. Package cliargs has done that for the directories.
+// member would refuse. Package cli has done that for the directories.
 func newMemberDir(name, dir, walDir string) (datadir.Dir, error) {
 	d := datadir.Dir{Root: cmp.Or(dir, name+".etcd"), WAL: walDir}
 	if err := spelling.CheckNewPath("name", name, d.Root); err != nil && dir == "" {

@@ -1,6 +1,6 @@
 package offline
 
-// This part, the files inspect*.go, examines the data directory of a stopped member: whose it is, how far it got, and
+// This file examines the data directory of a stopped member: whose it is, how far it got, and
 // whether it is whole. It changes no file, so the directory may be read-only. While it reads, it
 // holds the lock of the directory, so the member cannot start. It has no goroutines.
 
@@ -50,7 +50,7 @@ type Directory struct {
 	Findings []doctor.Finding `json:"findings"`
 }
 
-// inspection is the state of Examine.
+// inspection is the state of ExamineDirectory.
 type inspection struct {
 	Directory
 	dir datadir.Dir

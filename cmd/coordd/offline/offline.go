@@ -1,8 +1,3 @@
-// Package offline implements the commands that need no running cluster, such as snapshot restore. They work on
-// snapshots, archives, the data of stopped members, and secrets. The commands snapshot save and revert use its code for
-// these files, too.
-//
-// This package is not a supported API: programs should use client or embed.
 package offline
 
 import (

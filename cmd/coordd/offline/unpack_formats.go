@@ -1,11 +1,11 @@
 package offline
 
-// This part, the files unpack*.go, takes a snapshot out of a compressed file or an archive: gzip, zstd, bzip2, zip and
+// This file takes a snapshot out of a compressed file or an archive: gzip, zstd, bzip2, zip and
 // tar. All but zip may be within another one. Formats and snapshots are recognized by their first bytes, so names and
 // other files in an archive do not matter.
 //
 // bbolt needs a file, so the snapshot is written to a temporary one. Its size is bounded by what its own first pages
-// declare, and that must fit on the disk. The package checks nothing else: the caller reads the result like any
+// declare, and that must fit on the disk. Nothing else is checked: the caller reads the result like any
 // snapshot.
 //
 // [unpackSource] also takes the directory of a member out of a tar or zip file. The names within that directory are
@@ -85,7 +85,7 @@ type unpackOptions struct {
 }
 
 // unpackSnapshot returns the path of the snapshot in a file, and a function that removes it. For anything but the
-// formats of this package, also for a path that cannot be read, it returns the path itself.
+// formats of this file, also for a path that cannot be read, it returns the path itself.
 func unpackSnapshot(ctx context.Context, path string, o unpackOptions) (plain string, remove func(), err error) {
 	return unpackOpen(ctx, path, o, (*unpacker).snapshot)
 }

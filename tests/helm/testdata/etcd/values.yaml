@@ -1,4 +1,4 @@
-# Each shape has its image where the real chart has it. The tag is a release of package testprog.
+# Each shape has its image where the real chart has it. The tag is a release of package testenv.
 image: {repository: example/etcd, tag: "3.5"}
 controlPlane: {backingStore: {etcd: {deploy: {statefulSet: {image: {registry: example, repository: etcd, tag: "3.6"}}}}}}
 etcd:
