@@ -96,7 +96,8 @@ func TestImportsOfHostProgram(t *testing.T) {
 	all := output(t, "go", "list", "-deps", "-tags=coordd", "./testdata/host")
 	for _, supported := range output(t, "go", "list", "../api/...", "../client/...", ".", "./coorddtest", "./offsite",
 		"../checks", "../console", "../snapshot", "../pkg/trace") {
-		if !slices.Contains(all, supported) && !strings.Contains(supported, "/internal/") {
+		forPrograms := !strings.Contains(supported, "/internal/") && !strings.HasSuffix(supported, "/client/keyspace")
+		if forPrograms && !slices.Contains(all, supported) {
 			t.Errorf("testdata/host must import %s", supported)
 		}
 	}

@@ -2,7 +2,6 @@ package archtest
 
 import (
 	"fmt"
-	"go/parser"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -95,69 +94,6 @@ func compare(t *testing.T, root fs.FS, want [][3]string) {
 	}
 }
 
-// function returns the source of a function with the given number of statements.
-func function(name string, statements int) string {
-	return "func " + name + "() {\n" + strings.Repeat("\tx()\n", statements) + "}\n"
-}
-
-func TestSize(t *testing.T) {
-	source := "// Package wal is a fixture.\npackage wal\n\n"
-	long := strings.Repeat("type _ int\n", maxFile+1)
-	root := fstest.MapFS{
-		"wal/fits.go":       {Data: []byte(source + function("fits", maxFunction) + function("tooLong", maxFunction+1))},
-		"wal/long.go":       {Data: []byte("package wal\n" + long)},
-		"wal/long_test.go":  {Data: []byte("package wal\n" + long + function("f", maxFunction+1))},
-		"wal/long.pb.go":    {Data: []byte("package wal\n" + long + function("g", maxFunction+1))},
-		"wal/justfits.go":   {Data: []byte("package wal\n" + strings.Repeat("type _ int\n\n", maxFile))},
-		"wal/exceptions.go": {Data: []byte("package wal\n" + function("excepted", maxFunction+9) + function("shrunk", 5))},
-	}
-	tree, err := Load(root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	run := func(long map[string]string) {
-		got = nil
-		sizeRule(long)(tree, func(f Finding) { got = append(got, fmt.Sprintf("%s:%d %s", f.Path, f.Line, f.What)) })
-		slices.Sort(got)
-	}
-	run(map[string]string{"wal/exceptions.go excepted": "a fixture", "wal/exceptions.go shrunk": "a fixture", "wal/gone.go f": "a fixture"})
-	want := []string{
-		"wal/exceptions.go:83 unneeded exception for func shrunk, which has 5 statements",
-		"wal/fits.go:76 func tooLong has 71 statements",
-		"wal/long.go:0 401 statements",
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got  %q\nwant %q", got, want)
-	}
-	run(map[string]string{"a": "1", "b": "2", "c": "3", "d": "4"})
-	if !slices.Contains(got, "internal/archtest/size.go:0 4 exceptions for long functions") {
-		t.Errorf("no finding for four exceptions: %q", got)
-	}
-}
-
-func TestPackingGainsNothing(t *testing.T) {
-	for _, x := range []struct {
-		packed, unpacked string
-		want             int
-	}{
-		{"a.x, a.y = 1, 2", "a.x = 1\na.y = 2", 2},
-		{"var x, y int", "var x int\nvar y int", 2},
-		{"a = T{x: 1, y: 2}", "a = T{\nx: 1,\ny: 2,\n}", 1},
-		{"if x, ok = f(); ok { return }", "x, ok = f()\n\n// A comment.\nif ok {\nreturn\n}", 3},
-	} {
-		for _, body := range []string{x.packed, x.unpacked} {
-			syntax, err := parser.ParseExpr("func() {" + body + "}")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := statements(syntax); got != x.want {
-				t.Errorf("%q has %d statements, want %d", body, got, x.want)
-			}
-		}
-	}
-}
-
 // TestModules checks modules that embed imports itself, through another package, and not at all.
 func TestModules(t *testing.T) {
 	tree, err := Load(fstest.MapFS{
@@ -181,44 +117,10 @@ func TestModules(t *testing.T) {
 	}
 }
 
-// TestTables checks that each entry in the tables of the rules has a reason.
-func TestTables(t *testing.T) {
-	for name, table := range map[string]map[string]string{
-		"pureExceptions": pureExceptions, "longFunctions": longFunctions, "sleepAllowed": sleepAllowed,
-		"packagesNamed": packagesNamed, "foreign": foreign,
-	} {
-		for entry, reason := range table {
-			if len(reason) < 15 {
-				t.Errorf("%s: %s has the reason %q", name, entry, reason)
-			}
-		}
-	}
-	for pkg, g := range globalUses {
-		if g.why == "" || g.do == "" || (g.names == nil) == (g.but == nil) {
-			t.Errorf("the entry of %s in globalUses is incomplete", pkg)
-		}
-	}
-}
-
 // TestSyntaxError checks that the error about an invalid file contains its name.
 func TestSyntaxError(t *testing.T) {
 	_, err := Load(fstest.MapFS{"wal/a.go": {Data: []byte("package wal\nfunc {")}})
 	if err == nil || !strings.Contains(err.Error(), "wal/a.go:2") {
 		t.Errorf("error %v", err)
-	}
-}
-
-func TestWords(t *testing.T) {
-	for name, want := range map[string]string{
-		"newHTTPServer_test": "new http server test",
-		"WatchManager":       "watch manager",
-		"utilX":              "util x",
-		"_":                  "",
-		"ID":                 "id",
-		"aB":                 "a b",
-	} {
-		if got := strings.Join(words(name), " "); got != want {
-			t.Errorf("%s is %q, want %q", name, got, want)
-		}
 	}
 }

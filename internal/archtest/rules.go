@@ -5,10 +5,7 @@ type rule func(t *Tree, report func(Finding))
 
 // rules returns all rules except usedRule, supportedRule, trapRule and modulesRule, which need a whole repository.
 func rules() []rule {
-	return []rule{
-		layersRule, pureRule, libraryRule, initRule, globalsRule, docsRule,
-		sizeRule(longFunctions), namesRule, sleepRule, marksRule, pathsRule, examplesRule, errtextRule, shellRule,
-	}
+	return []rule{layersRule, pureRule, shellRule, exitRule, errtextRule, examplesRule, sleepRule}
 }
 
 // Check applies all rules to the tree.

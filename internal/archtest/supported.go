@@ -6,7 +6,9 @@ import (
 )
 
 // supported matches the directories of the packages that docs/go.md offers to programs.
-var supported = regexp.MustCompile(`^((api|client)(/.*)?|embed(/coorddtest|/offsite)?|checks|console|snapshot|pkg/trace)$`)
+var supported = regexp.MustCompile(`^(api(/.*)?|` +
+	`client(/(cache|concurrency(/group|/recipe)?|discovery|leasing|mirror|namespace|ordering|typed))?|` +
+	`embed(/coorddtest|/offsite)?|checks|console|snapshot|pkg/trace)$`)
 
 // unsupportedMark is the second paragraph in the comment of each other package that programs can import. The first
 // paragraph states the purpose, because lists of packages show only the first sentence.

@@ -14,7 +14,8 @@ func TestUnsupportedPackagesSaySo(t *testing.T) {
 		{"wal/a.go", "// Package wal is a log.", 1},
 		{"wal/a.go", "// " + unsupportedMark, 1},
 		{"wal/internal/a.go", "// Package wal is a log.", 0},
-		{"client/new/a.go", "// Package wal is a log.", 0},
+		{"client/typed/a.go", "// Package wal is a log.", 0},
+		{"client/keyspace/a.go", "// Package wal is a log.", 1},
 		{"embed/new/a.go", "// Package wal is a log.", 1},
 	} {
 		tree, err := Load(fstest.MapFS{c.file: {Data: []byte(c.comment + "\npackage wal\n")}})

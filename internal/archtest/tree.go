@@ -1,7 +1,6 @@
 package archtest
 
 import (
-	"bytes"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -11,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 )
 
 // module is the path of the root module.
@@ -21,7 +19,6 @@ const module = "github.com/coordd/coordd"
 type Tree struct {
 	fset  *token.FileSet
 	files []*file  // all Go files of packages
-	texts []text   // all text files, including Go files
 	inner []string // directories of other modules
 }
 
@@ -32,13 +29,6 @@ type file struct {
 	syntax    *ast.File
 	test      bool // its name ends in _test.go
 	generated bool // a program wrote it
-}
-
-// text is the content of a file.
-type text struct {
-	path      string
-	content   []byte
-	generated bool
 }
 
 // Finding is one violation of a rule.
@@ -56,8 +46,7 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s:%d: [%s] %s\n\twhy: %s\n\tdo:  %s", f.Path, f.Line, f.Rule, f.What, f.Why, f.Do)
 }
 
-// Load reads the repository below root. It leaves out directories that Git ignores, and the
-// fixtures of this package.
+// Load parses the Go files below root. It leaves out directories that Git or the go command ignores.
 func Load(root fs.FS) (*Tree, error) {
 	t := &Tree{fset: token.NewFileSet()}
 	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
@@ -66,9 +55,10 @@ func Load(root fs.FS) (*Tree, error) {
 			return err
 		case d.IsDir() && skipped(name):
 			return fs.SkipDir
-		case path.Base(name) == ".git": // a file in a linked worktree
+		case d.Name() == "go.mod" && name != "go.mod":
+			t.inner = append(t.inner, path.Dir(name))
 			return nil
-		case !d.Type().IsRegular() || strings.HasSuffix(name, ".test") || strings.HasSuffix(name, ".out"):
+		case !d.Type().IsRegular() || path.Ext(name) != ".go":
 			return nil
 		}
 		content, err := fs.ReadFile(root, name)
@@ -83,26 +73,14 @@ func Load(root fs.FS) (*Tree, error) {
 // skipped reports whether Load leaves out a directory.
 func skipped(dir string) bool {
 	switch path.Base(dir) {
-	case ".git", "bin", "coordd-data", "node_modules":
+	case ".git", "bin", "coordd-data", "node_modules", "testdata":
 		return true
 	}
-	return dir == "dist" || dir == "internal/archtest/testdata"
+	return dir == "dist"
 }
 
-// add parses a file and adds it to the tree.
+// add parses a Go file and adds it to the tree.
 func (t *Tree) add(name string, content []byte) error {
-	if path.Base(name) == "go.mod" && path.Dir(name) != "." {
-		t.inner = append(t.inner, path.Dir(name))
-	}
-	if !utf8.Valid(content) || bytes.IndexByte(content, 0) >= 0 {
-		return nil
-	}
-	// Like the go command, ignore packages in directories named testdata.
-	isGo := path.Ext(name) == ".go" && !strings.Contains("/"+name, "/testdata/")
-	if !isGo {
-		t.texts = append(t.texts, text{path: name, content: content})
-		return nil
-	}
 	syntax, err := parser.ParseFile(t.fset, name, content, parser.ParseComments)
 	if err != nil {
 		return err
@@ -115,7 +93,6 @@ func (t *Tree) add(name string, content []byte) error {
 		generated: ast.IsGenerated(syntax) || strings.HasSuffix(name, ".pb.go") || strings.HasSuffix(name, ".pb.gw.go"),
 	}
 	t.files = append(t.files, f)
-	t.texts = append(t.texts, text{path: name, content: content, generated: f.generated})
 	return nil
 }
 
