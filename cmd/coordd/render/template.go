@@ -1,0 +1,100 @@
+package render
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"text/template"
+	"text/template/parse"
+
+	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/userfile"
+)
+
+// maxFileSize is the largest result of a template.
+const maxFileSize = 64 << 20
+
+// printFunction is the function through which each action of a template prints.
+const printFunction = "_print"
+
+// fileTemplate is a parsed template.
+type fileTemplate struct{ parsed *template.Template }
+
+// readTemplate reads and parses a template.
+func readTemplate(path string) (*fileTemplate, error) {
+	content, err := userfile.Read(path)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the template: %w", err)
+	}
+	text := strings.ReplaceAll(string(userfile.DecodeText(content)), "\r\n", lineEnd)
+	if text == "" {
+		return nil, fmt.Errorf(`the template %s is empty: restore it, or write {{""}} into it to get an empty file`, path)
+	}
+	parsed, err := template.New(path).Option("missingkey=error").Funcs(keySet{}.functions()).Parse(text)
+	if err != nil {
+		return nil, cli.Advise(err, "coordd render --help lists the functions of templates")
+	}
+	for _, t := range parsed.Templates() {
+		guardActions(t.Root)
+	}
+	return &fileTemplate{parsed}, nil
+}
+
+// guardActions makes each action in a list print through printFunction. Package template would otherwise write
+// "<no value>" into the file for JSON's null, and for a field that index does not find.
+func guardActions(list *parse.ListNode) {
+	if list == nil {
+		return
+	}
+	for _, node := range list.Nodes {
+		var branch parse.BranchNode
+		switch n := node.(type) {
+		case *parse.IfNode:
+			branch = n.BranchNode
+		case *parse.RangeNode:
+			branch = n.BranchNode
+		case *parse.WithNode:
+			branch = n.BranchNode
+		case *parse.ActionNode:
+			if len(n.Pipe.Decl) == 0 {
+				call := n.Pipe.Cmds[0].Copy().(*parse.CommandNode) // The copy has the line of the action.
+				call.Args = []parse.Node{parse.NewIdentifier(printFunction).SetPos(n.Pos)}
+				n.Pipe.Cmds = append(n.Pipe.Cmds, call)
+			}
+		}
+		guardActions(branch.List)
+		guardActions(branch.ElseList)
+	}
+}
+
+// present returns v, or an error if there is no value.
+func present(v any) (any, error) {
+	if v == nil {
+		return nil, errors.New(`the value is null or missing: give a default, as in {{or (index .JSON "weight") 1}}`)
+	}
+	return v, nil
+}
+
+// execute returns the result of the template for some keys.
+func (t *fileTemplate) execute(keys keySet) ([]byte, error) {
+	var out boundedBuffer
+	err := t.parsed.Funcs(keys.functions()).Execute(&out, nil)
+	if errors.Is(err, errTooLarge) {
+		err = fmt.Errorf("template %s: %w", t.parsed.Name(), err)
+	}
+	return out, err
+}
+
+var errTooLarge = fmt.Errorf("the result exceeds %d MiB: render fewer keys, or split the template", maxFileSize>>20)
+
+// boundedBuffer collects up to maxFileSize bytes.
+type boundedBuffer []byte
+
+// Write implements [io.Writer].
+func (b *boundedBuffer) Write(p []byte) (int, error) {
+	if len(*b)+len(p) > maxFileSize {
+		return 0, errTooLarge
+	}
+	*b = append(*b, p...)
+	return len(p), nil
+}
