@@ -25,6 +25,8 @@ const (
 type message struct {
 	Until  instant // the result of ValidUntil
 	Signal int64   // SIGTERM to ask the job to end, a signal of job control that the holder has got, or 0
+	// Forward is a signal for the command of a service, or 0.
+	Forward int64
 }
 
 // beat returns the time until the holder's next message. It shrinks with the time that the lock has left, so that the
@@ -54,7 +56,7 @@ func (g *supervisor) catchUp(holder *os.File) bool {
 			return false
 		}
 		g.Until = m.Until
-		g.enqueue(syscall.Signal(m.Signal))
+		g.enqueue(m)
 	}
 	return true
 }
@@ -75,7 +77,7 @@ func (g *supervisor) listen(holder *os.File) {
 				asleep = false
 				g.announce(asleep)
 			}
-			g.enqueue(syscall.Signal(m.Signal))
+			g.enqueue(m)
 		case left <= 0:
 			g.lapse.passed = true
 			g.lapse.asleep = asleep
@@ -97,13 +99,15 @@ func (g *supervisor) announce(asleep bool) {
 	}
 }
 
-// enqueue passes the signal of a message to sift. It never waits, because listen must watch the time.
-func (g *supervisor) enqueue(s syscall.Signal) {
-	queue := g.relayed
-	switch s {
-	case 0:
+// enqueue passes the signal of a message to sift or wait. It never waits, because listen must watch the time.
+func (g *supervisor) enqueue(m message) {
+	s, queue := syscall.Signal(m.Signal), g.relayed
+	switch {
+	case m.Forward != 0:
+		s, queue = syscall.Signal(m.Forward), g.forwarded
+	case s == 0:
 		return
-	case syscall.SIGTERM:
+	case s == syscall.SIGTERM:
 		queue = g.interrupts
 	}
 	select {

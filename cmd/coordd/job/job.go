@@ -49,6 +49,12 @@
 // Without a terminal, the command starts in a new group. The anchor leads that group, and kills it when the holder and
 // the supervisor are gone. That covers most jobs if both are killed at once.
 //
+// # Services
+//
+// A [Service] is a job without a lock that must not hear of its end before the holder does. So it never uses the
+// terminal, and the holder passes the signals for reloads and the like on to the command. The holder may live for
+// months as the first process of a container, so it also reaps the orphans that it inherits.
+//
 // # Limits
 //
 //   - With a terminal, a command that stops for any reason, such as a prompt in the background, stops the renewals.
@@ -66,6 +72,7 @@
 package job
 
 import (
+	"os"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -82,6 +89,20 @@ type Limits struct {
 	Stop time.Duration
 	// Kill is the time from the kill until survivors are reported.
 	Kill time.Duration
+
+	// Service is nil unless the job is a service.
+	Service *Service `json:"-"`
+}
+
+// Service has the additional settings of a job that is a service.
+type Service struct {
+	// Signals are sent to the command. See [CatchSignals].
+	Signals chan os.Signal
+	// Started is called when the command has started. It must not block.
+	Started func()
+	// Ending is called when the command has ended or the job is interrupted. Other processes of the job may still run.
+	// It must not block, and is not called if the supervisor dies.
+	Ending func()
 }
 
 // Result describes the end of a job.

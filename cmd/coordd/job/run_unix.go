@@ -26,7 +26,11 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	s := setup{Limits: limits, Holder: os.Getpid()}
 	relayed := make(chan os.Signal, maxRelayed)
 	defer signal.Stop(relayed)
-	if tty := openTerminal(); tty != nil {
+	if s.Service != nil {
+		if isTerminal(c.Stdin) {
+			c.Stdin = nil // a read from the background would stop the command
+		}
+	} else if tty := openTerminal(); tty != nil {
 		defer tty.Close() // error ignored: nothing was written
 		s.OnTerminal = true
 		s.NoSIGINT = startedWithoutSIGINT
@@ -65,6 +69,9 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 	g := newSupervisor(s, anchor)
 	g.relayed = relayed
 	g.lost = held.Done()
+	if s.Service != nil {
+		g.forwarded = s.Service.Signals
+	}
 	defer context.AfterFunc(ctx, func() { g.interrupts <- syscall.SIGTERM })()
 	err = g.run(c)
 	return g.Result, err
@@ -103,7 +110,12 @@ func runSupervised(
 	defer socket.Close() // error ignored: the supervisor has ended
 	catchStops(relayed)  // not earlier, or the command would not inherit that they are ignored
 	answered := make(chan error)
-	var a answer
+	a := answer{service: s.Service}
+	var forwarded <-chan os.Signal
+	if s.Service != nil {
+		forwarded = s.Service.Signals
+		defer reapOrphans(c.Process.Pid, s.Anchor)()
+	}
 	go func() { answered <- a.receive(socket) }()
 	for end, kill := ctx.Done(), held.Done(); ; {
 		var m message
@@ -111,6 +123,8 @@ func runSupervised(
 		case <-time.After(beat(time.Until(s.ValidUntil()))):
 		case got := <-relayed:
 			m.Signal = int64(got.(syscall.Signal))
+		case got := <-forwarded:
+			m.Forward = int64(got.(syscall.Signal))
 		case <-end:
 			end = nil
 			m.Signal = int64(syscall.SIGTERM)
@@ -139,6 +153,7 @@ func (a *answer) receive(socket *os.File) error {
 		if err := answers.Decode(a); err != nil || !a.Interim {
 			return err
 		}
+		a.service.reach(a.Stage)
 	}
 }
 

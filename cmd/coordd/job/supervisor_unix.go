@@ -53,9 +53,12 @@ type answer struct {
 	Result
 	StartError string
 
-	// Interim means that the job still runs, and that only its inner sessions are set.
+	// Interim means that the job still runs, and that only its inner sessions or its stage are set.
 	Interim bool
 	Inner   []int
+	Stage   stage // that the job has just reached, or 0
+
+	service *Service // is told of each stage; only in the holder
 }
 
 var (
@@ -80,6 +83,7 @@ func Supervise() {
 	g.job.supervisor = os.Getpid()
 	g.job.adopts = adoptOrphans()
 	g.surveyor.report = func(inner []int) { reportSessions(s.Socket, inner) }
+	g.reach = func(reached stage) { reportStage(s.Socket, reached) }
 	g.catchSignals()
 	valid := g.catchUp(holder)
 	lost := make(chan struct{})
@@ -109,8 +113,17 @@ func Supervise() {
 
 // reportSessions sends an interim answer. It never waits, so a holder that does not read cannot delay a kill.
 func reportSessions(socket int, inner []int) {
-	text, _ := json.Marshal(answer{Interim: true, Inner: inner[:min(len(inner), maxReported)]}) // error ignored: numbers can be encoded
-	unix.Send(socket, text, unix.MSG_DONTWAIT)                                                  // error ignored: only matters if the supervisor is killed
+	report(socket, answer{Interim: true, Inner: inner[:min(len(inner), maxReported)]})
+}
+
+// reportStage sends an interim answer that leaves the inner sessions as they are.
+func reportStage(socket int, reached stage) {
+	report(socket, map[string]any{"Interim": true, "Stage": reached})
+}
+
+func report(socket int, interim any) {
+	text, _ := json.Marshal(interim)           // error ignored: numbers can be encoded
+	unix.Send(socket, text, unix.MSG_DONTWAIT) // error ignored: the holder has ended, or has not read for long
 }
 
 // inherited returns the file of a descriptor from the holder, and hides it from the command. It returns nil for 0.
@@ -134,12 +147,14 @@ type supervisor struct {
 	control  control
 	surveyor surveyor
 	anchor   *signalLog
-	verdict  *verdict  // the last one, or nil
-	frozen   []process // were stopped because the holder is suspended; nil while it runs
+	verdict  *verdict    // the last one, or nil
+	frozen   []process   // were stopped because the holder is suspended; nil while it runs
+	reach    func(stage) // tells the holder of a stage
 
 	direct     chan os.Signal // signals for the supervisor, which count as interrupts: a command may signal its parent
 	interrupts chan os.Signal // the holder's requests to end the job
 	relayed    chan os.Signal // signals of job control that the holder has got
+	forwarded  chan os.Signal // signals for the command of a service
 	inquiries  chan struct{}  // requests for a verdict without an interrupt
 	verdicts   chan *verdict  // interrupts and inquiries, after sift
 	keys       chan os.Signal // relayed signals, after sift
@@ -164,6 +179,8 @@ func newSupervisor(s setup, anchor *os.File) *supervisor {
 		direct:     make(chan os.Signal, 1),
 		interrupts: make(chan os.Signal, 1),
 		relayed:    make(chan os.Signal, maxRelayed),
+		forwarded:  make(chan os.Signal, maxRelayed),
+		reach:      s.Service.reach,
 		inquiries:  make(chan struct{}, 1),
 		verdicts:   make(chan *verdict),
 		keys:       make(chan os.Signal),
@@ -232,6 +249,7 @@ func (g *supervisor) run(c *exec.Cmd) error {
 	if err := g.job.start(c, g.setup); err != nil {
 		return err
 	}
+	g.reach(started)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go g.sift(ctx)
@@ -250,6 +268,7 @@ func (g *supervisor) run(c *exec.Cmd) error {
 		}
 		g.wait(exits, timer)
 	}
+	g.reach(ending)
 	// On a terminal, ^C does not end the background processes of a script.
 	g.Asked = g.Asked || g.Code == 128+int(syscall.SIGINT)
 	g.surveyor.due = nil
@@ -341,6 +360,10 @@ func (g *supervisor) wait(exits <-chan os.Signal, timer <-chan time.Time) {
 	case s := <-g.keys:
 		g.Asked = g.Asked || s == syscall.SIGINT && g.job.command == 0
 		g.control.relay(s.(syscall.Signal))
+	case s := <-g.forwarded:
+		if g.job.command != 0 {
+			syscall.Kill(g.job.command, s.(syscall.Signal)) // error ignored: it belongs to another user
+		}
 	case asleep := <-g.asleep:
 		g.freeze(asleep)
 	case <-g.lost:
