@@ -66,10 +66,19 @@ func ResumeElection(ctx context.Context, s *Session, name string, token int64) (
 // Campaign proclaims a value and waits until the session leads. A session that already leads only
 // proclaims the value. Errors are those of [Mutex.Lock].
 func (e *Election) Campaign(ctx context.Context, value string) error {
+	return e.campaign(ctx, value, false)
+}
+
+// TryCampaign is like Campaign, but returns ErrLocked instead of waiting for another candidate.
+func (e *Election) TryCampaign(ctx context.Context, value string) error {
+	return e.campaign(ctx, value, true)
+}
+
+func (e *Election) campaign(ctx context.Context, value string, try bool) error {
 	if err := e.Proclaim(ctx, value); !errors.Is(err, ErrNotLeader) {
 		return err
 	}
-	k, err := e.queue.acquire(ctx, value, false)
+	k, err := e.queue.acquire(ctx, value, try)
 	if err != nil {
 		return err
 	}
