@@ -123,6 +123,11 @@ var nameUses = map[string][]nameUse{
 		paste: `coordd role grant-permission r read HINT && coordd role revoke-permission --prefix -- r "$N/"`,
 	}},
 	"role revoke-permission": {{run: `coordd role revoke-permission -- "$N" "$N"`}},
+	"run": {{
+		run:   `coordd put -- "${N}x/a" found; coordd run --env-prefix "${N}x" -- true`,
+		hint:  `as in (.*)`,
+		paste: `coordd run --env-prefix HINT -- printenv KV_A | grep found`,
+	}},
 	"secret add": {{
 		run:   `coordd secret new -- "$N"; coordd secret add -- "$N"`,
 		hint:  "check the cluster with `coordd secret status (.*)`",

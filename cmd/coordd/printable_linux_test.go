@@ -95,6 +95,8 @@ var whileRunning = []nameRow{
 	{shows, "locks -w table"},
 	{shows, "locks -w fields"},
 	{rawOn, "elect -- KEY/election 1"},
+	{shows, "run --env-prefix KEY/none/ -- true"},
+	{fails, "run -- DIR/missing"},
 
 	{raw, "user add --no-password -- NAME"},
 	{raw, "role add -- NAME"},

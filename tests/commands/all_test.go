@@ -26,6 +26,7 @@ var notCompared = map[string]string{
 var ownCommands = map[string]struct{ line, want string }{
 	"bench":           {"bench put --operations 20 --endpoints URL", `(?m)^put +20 .*\n(.*\n)*put, up to\n +\d+[µm]?s .*\*$`},
 	"locks":           {"lock jobs --endpoints URL PROGRAM locks --endpoints URL", `^lock jobs\n  holder `},
+	"run":             {"run --env-prefix config/ --endpoints URL -- PROGRAM get k --endpoints URL", `(?m)^v$`},
 	"check data":      {"check data FILE", `is correct: 1 keys`},
 	"snapshot verify": {"snapshot verify FILE", `is correct: 1 keys`},
 	"status":          {"status --endpoints URL --command-timeout 1m --dial-timeout 1m", `is healthy\. m1 leads`},

@@ -139,7 +139,7 @@ func runOnCopy(cmd *cobra.Command, served *frozenCopy, command []string) error {
 		cli.Note(cmd, "Warning: %q has sent no request to the copy, so its result says nothing about the backup. "+
 			"It must take the address and the login from its variables.", command[0])
 	}
-	return exitStatus(command[0], r)
+	return exitStatus(command[0], r, stopTime)
 }
 
 // copyVariable tells the commands below backup open the endpoint of the copy.

@@ -23,9 +23,6 @@ const stopTime = 10 * time.Second
 // killTime is the time after which a process that has survived its kill is reported.
 const killTime = 5 * time.Second
 
-// errStubborn is the reason for killing a command that did not end when it was asked to.
-var errStubborn = fmt.Errorf("it was asked to end, but still ran after %v", stopTime)
-
 // errSuspended is the reason for killing a command whose lock was not renewed because this process was suspended.
 var errSuspended = fmt.Errorf("%w while this process was suspended", concurrency.ErrSessionExpired)
 
@@ -96,7 +93,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 	case r.Doubt != "":
 		err = fmt.Errorf("command %q may still run beside the next holder: %s", command[0], r.Doubt)
 	case r.Unsupervised:
-		err = fmt.Errorf("command %q was killed because its parent, the process lock-guard, has died", command[0])
+		err = errUnsupervised(command[0])
 	case r.Cut && (!r.Asked || r.Code == 0):
 		err = fmt.Errorf("processes that %q left behind were ended, so their output may be incomplete: wait for them in the command, or raise --linger", command[0])
 	}
@@ -106,7 +103,12 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		}
 		cli.Note(cmd, "Warning: %v", err)
 	}
-	return exitStatus(command[0], r)
+	return exitStatus(command[0], r, stopTime)
+}
+
+// errUnsupervised returns the error for a command whose supervisor has died.
+func errUnsupervised(name string) error {
+	return fmt.Errorf("command %q was killed because its parent, the process lock-guard, has died", name)
 }
 
 // lossOf returns the reason why the lock of a job was lost, or nil. The job's supervisor can notice that before the
@@ -123,12 +125,13 @@ func lossOf(held context.Context, r job.Result) error {
 
 // exitStatus returns an error with the exit code that a shell would report for a command. The error has
 // no text if the command has reported its failure itself, or if the user knows of the signal that ended it.
-func exitStatus(name string, r job.Result) error {
+// The command had the time stop for ending after it was asked to.
+func exitStatus(name string, r job.Result, stop time.Duration) error {
 	switch {
 	case r.Code == 0:
 		return nil
 	case r.Signal != 0 && r.Killed:
-		return cli.Errorf(r.Code, "command %q was killed: %w", name, errStubborn)
+		return cli.Errorf(r.Code, "command %q was killed: it was asked to end, but still ran after %v", name, stop)
 	case r.Signal == 0 || r.Asked || r.Signal == syscall.SIGPIPE:
 		return &cli.Error{Code: r.Code}
 	}

@@ -23,7 +23,7 @@
 // # How a command works
 //
 // Each command creates a client and sends one request, which must finish within --command-timeout.
-// The commands watch, lease keep-alive, lock, elect, snapshot save and make-mirror have no such
+// The commands watch, lease keep-alive, lock, elect, run, snapshot save and make-mirror have no such
 // limit and can be interrupted. For history, revert, locks, ls, dump and load, it applies to each response.
 // The command passes the response to a printer as a view, which has
 // one form for each format of --write-out. If the view lacks the form, the exit code is 4. All
@@ -76,8 +76,8 @@
 //	7    a condition of txn --fail is false
 //	128  the arguments are incorrect
 //
-// With a command, lock returns the exit code of that command. With --try, --timeout or --exit-codes, it
-// has three codes of its own (lockwait.go).
+// With a command, lock, elect and run return the exit code of that command. With --try, --timeout or --exit-codes, lock
+// and elect have three codes of their own (lockwait.go).
 //
 // After a signal, a command releases its lock or deletes the keys of its benchmark before it ends.
 package ctl

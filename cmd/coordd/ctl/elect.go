@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,71 +12,97 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
-func newElect(s *settings) *cobra.Command {
-	var listen bool
-	var ttl int
-	var holder cli.NameFlag
-	c := &cobra.Command{
-		Use:   "elect <name> [proposal]",
-		Short: "Campaign in an election, or observe its leaders",
-		Long: `Campaigns in an election with a value, such as an address. When it wins, it prints the key and the value, and leads until
+const electHelp = `Campaigns in an election with a value, such as an address. When it wins, it prints the key and the value, and leads until
 it is interrupted. The exit code is 0 after an interrupt, 1 if the leadership is lost, and 5 after an interrupt before the
 election is won.
 
+With a command after --, it prints nothing, runs the command while it leads, and resigns when the command has ended. The
+command is killed as soon as the leadership is lost or this process dies. To campaign again then, let your service
+manager restart elect. An election is a lock whose holder publishes a value, so the signals, variables, flags and exit
+codes are those in the help of lock.
+
 With --listen, it prints the key and the value of each leader, and each new value of a leader, until it is interrupted.
-If there is no leader, it prints a message on the standard error.`,
-		Example: "  coordd elect scheduler 10.0.0.1:8080\n  coordd elect --listen scheduler",
-		Args:    cli.Arguments(1, 2, "a name and, without --listen, a proposal"),
+If there is no leader, it prints a message on the standard error.`
+
+func newElect(s *settings) *cobra.Command {
+	var listen bool
+	var command []string
+	f := lockFlags{limit: 1}
+	c := &cobra.Command{
+		Use:   "elect <name> [proposal [-- command [args...]]]",
+		Short: "Campaign in an election, run a command as its leader, or observe its leaders",
+		Long:  electHelp,
+		Example: "  coordd elect scheduler 10.0.0.1:8080\n  coordd elect scheduler 10.0.0.1:8080 -- ./scheduler\n" +
+			"  coordd elect --listen scheduler",
+		Args: func(cmd *cobra.Command, args []string) error {
+			args, command = splitElectCommand(cmd, args)
+			return cli.Arguments(1, 2, "a name and, without --listen, a proposal and optionally -- and a command")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if listen == (len(args) == 2) {
+			if listen == (len(args) > 1) {
 				return cli.Errorf(cli.ExitArguments, "elect takes a proposal or --listen. Try `%s --help`", cmd.CommandPath())
 			}
 			if listen {
-				if err := cli.RefuseFlags(cmd.Flags(), "with --listen", "ttl", "holder"); err != nil {
+				err := cli.RefuseFlags(cmd.Flags(), "with --listen", "ttl", "holder", "run-timeout", "linger", "try", "timeout", "exit-codes")
+				if err != nil {
 					return err
 				}
 				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
 					return observe(ctx, c, p, args[0])
 				})
 			}
-			return s.with(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) error {
-				return s.campaign(ctx, c, p, args[0], args[1], ttl, holder)
-			})
+			f.proposal = &args[1]
+			if err := f.check(cmd.Flags(), command); err != nil {
+				return err
+			}
+			return s.runLock(cmd, args[0], f, command)
 		},
 	}
 	c.Flags().BoolVarP(&listen, "listen", "l", false, "observe the election without campaigning")
-	c.Flags().IntVar(&ttl, "ttl", lockTTL, "time in seconds until others can lead if this process dies")
-	c.Flags().Var(&holder, "holder", holderUsage)
+	f.register(c.Flags())
 	return c
 }
 
-// campaign campaigns, and leads until the leadership is lost or ctx ends, which is an interrupt by
-// the user.
-func (s *settings) campaign(ctx context.Context, c *client.Client, p *cli.Printer, name, value string, ttl int, holder cli.NameFlag) (err error) {
-	warn, end := waitWarnings(p)
-	defer end()
-	session, err := s.session(ctx, c, ttl, holder, concurrency.WithReport(warn))
-	if err != nil {
-		return cli.OrInterrupted(ctx, err)
+// splitElectCommand returns the arguments of elect itself, and its command. A command needs -- directly after the
+// proposal, so that a forgotten proposal does not turn an argument of the command into a program.
+func splitElectCommand(cmd *cobra.Command, args []string) (own, command []string) {
+	switch dash := cmd.ArgsLenAtDash(); {
+	case dash == 2:
+		return args[:2], args[2:]
+	case dash >= 0 && len(args) > 2 && args[2] == "--": // the first -- was for a name or a proposal with a leading dash
+		return args[:2], args[3:]
 	}
-	defer func() { closeSession(session, p, err) }()
-	e := concurrency.NewElection(session, name)
-	elected := cli.BeginUsualWait(ctx, fmt.Sprintf("waiting to become the leader of %q", name))
-	err = e.Campaign(ctx, value)
-	elected()
+	return args, nil
+}
+
+// candidacy is an election as a locker.
+type candidacy struct {
+	*concurrency.Election
+	c        *client.Client
+	proposal string
+}
+
+// Lock implements locker.
+func (e candidacy) Lock(ctx context.Context) error { return e.Campaign(ctx, e.proposal) }
+
+// TryLock implements locker.
+func (e candidacy) TryLock(ctx context.Context) error { return e.TryCampaign(ctx, e.proposal) }
+
+// WhileHeld implements locker.
+func (e candidacy) WhileHeld(ctx context.Context) (context.Context, context.CancelFunc) {
+	return e.WhileLeader(ctx)
+}
+
+// Unlock implements locker. Resign alone would not report that the leadership was lost.
+func (e candidacy) Unlock(ctx context.Context) error {
+	r, err := e.c.Txn(ctx).If(e.IsLeader()).Commit()
 	if err != nil {
-		return cli.OrInterrupted(ctx, lost(err))
-	}
-	held, done := e.WhileLeader(context.WithoutCancel(ctx))
-	defer done()
-	r, err := c.Get(held, e.Key())
-	if err != nil {
-		return lost(cmp.Or(context.Cause(held), err))
-	}
-	if err := p.Show(cli.RangeView(r, false)); err != nil {
 		return err
 	}
-	return hold(ctx, held)
+	if !r.Succeeded {
+		return concurrency.ErrNotHeld
+	}
+	return e.Resign(ctx)
 }
 
 // observe prints the changes in an election.

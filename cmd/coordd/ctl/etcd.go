@@ -18,6 +18,8 @@ import (
 var additions = []string{
 	"etcdctl lock --limit", "etcdctl lock --delay", "etcdctl elect --ttl",
 	"etcdctl lock --try", "etcdctl lock --timeout", "etcdctl lock --exit-codes",
+	"etcdctl elect --try", "etcdctl elect --timeout", "etcdctl elect --exit-codes",
+	"etcdctl elect --run-timeout", "etcdctl elect --linger",
 	"etcdctl lock --once-per", "etcdctl lock --run-timeout", "etcdctl lock --linger", "etcdctl txn --fail",
 	"etcdctl lock --holder", "etcdctl elect --holder", "etcdctl lease grant --name", "etcdctl lease timetolive --name",
 	"etcdctl put --ttl", "etcdctl lease timetolive --of-key", "etcdctl watch --expired",

@@ -24,7 +24,7 @@ const lockTTL = 10
 // exitTimeout is the exit code after --run-timeout. It is that of timeout(1).
 const exitTimeout = 124
 
-// lockFlags has the flags of lock.
+// lockFlags has the flags of lock and elect.
 type lockFlags struct {
 	ttl    int
 	holder cli.NameFlag
@@ -35,6 +35,18 @@ type lockFlags struct {
 	wait   waitFlags
 
 	runTimeout time.Duration
+
+	// proposal is the value that the holder publishes. It is nil unless the lock is an election.
+	proposal *string
+}
+
+// register adds the flags that lock and elect share.
+func (f *lockFlags) register(s *pflag.FlagSet) {
+	s.IntVar(&f.ttl, "ttl", lockTTL, "time in seconds until others can acquire the lock if this process dies")
+	s.Var(&f.holder, "holder", "name under which others see this process in lists of locks; by default its host and process id")
+	s.DurationVar(&f.runTimeout, "run-timeout", 0, "maximum time for which the command may run; 0 for no limit")
+	s.DurationVar(&f.linger, "linger", stopTime, "time to wait for processes that the command leaves behind")
+	f.wait.register(s)
 }
 
 // check returns an error if the flags cannot work, and sets the other fields.
@@ -115,27 +127,28 @@ func newLock(s *settings) *cobra.Command {
 			return f.check(cmd.Flags(), command)
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			outcome := lockFailed
-			err := s.with(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) (err error) {
-				outcome, err = s.lock(ctx, cmd, c, p, name, f, command)
-				return err
-			})
-			if outcome != lockLost && errors.Is(err, concurrency.ErrJobTimeout) {
-				return cli.WithExit(exitTimeout, err)
-			}
-			return f.wait.exit(outcome, err)
+			return s.runLock(cmd, name, f, command)
 		},
 	}
-	c.Flags().IntVar(&f.ttl, "ttl", lockTTL, "time in seconds until others can acquire the lock if this process dies")
+	f.register(c.Flags())
 	c.Flags().Int64Var(&f.limit, "limit", 1, "maximum number of holders; all callers must use the same number")
 	c.Flags().DurationVar(&f.delay, "delay", 0, "additional time that others wait after this process has lost the lock")
-	c.Flags().Var(&f.holder, "holder", holderUsage)
 	c.Flags().DurationVar(&f.period, "once-per", 0, "skip the command if it has succeeded in this period, such as 1h or 1d")
-	c.Flags().DurationVar(&f.runTimeout, "run-timeout", 0, "maximum time for which the command may run; 0 for no limit")
-	c.Flags().DurationVar(&f.linger, "linger", stopTime, "time to wait for processes that the command leaves behind")
-	f.wait.register(c.Flags())
 	c.Flags().SetInterspersed(false) // flags after the name can belong to the command
 	return c
+}
+
+// runLock runs lock or elect, and returns an error with the exit code.
+func (s *settings) runLock(cmd *cobra.Command, name string, f lockFlags, command []string) error {
+	outcome := lockFailed
+	err := s.with(cmd, func(ctx context.Context, c *client.Client, p *cli.Printer) (err error) {
+		outcome, err = s.lock(ctx, cmd, c, p, name, f, command)
+		return err
+	})
+	if outcome != lockLost && errors.Is(err, concurrency.ErrJobTimeout) {
+		return cli.WithExit(exitTimeout, err)
+	}
+	return f.wait.exit(outcome, err)
 }
 
 // nameAndCommand returns the name and the command in the arguments. It also parses the flags
@@ -173,20 +186,27 @@ func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holde
 	return concurrency.NewSession(ctx, c, opts...)
 }
 
-// locker is a lock that a session can hold: a concurrency.Mutex or a concurrency.Semaphore.
+// locker is a lock that a session can hold: a concurrency.Mutex, a concurrency.Semaphore or a candidacy.
 type locker interface {
 	Lock(context.Context) error
 	TryLock(context.Context) error
 	Unlock(context.Context) error
 	WhileHeld(context.Context) (context.Context, context.CancelFunc)
-	OncePer(context.Context, time.Duration, func(context.Context) error) (bool, error)
 	Key() string
 	FencingToken() int64
+}
+
+// periodicLocker is a locker of the command lock, which alone has --once-per.
+type periodicLocker interface {
+	OncePer(context.Context, time.Duration, func(context.Context) error) (bool, error)
 }
 
 // locker returns the lock that the flags select. Only a lock with a limit or a delay needs a coordd
 // server.
 func (f lockFlags) locker(session *concurrency.Session, name string) locker {
+	if f.proposal != nil {
+		return candidacy{concurrency.NewElection(session, name), session.Client(), *f.proposal}
+	}
 	if f.limit == 1 && f.delay == 0 {
 		return concurrency.NewMutex(session, name)
 	}
@@ -238,7 +258,7 @@ func (f lockFlags) ifDue(ctx context.Context, m locker, p *cli.Printer, use func
 	if f.period == 0 {
 		return use()
 	}
-	ran, err := m.OncePer(ctx, f.period, func(context.Context) error { return use() })
+	ran, err := m.(periodicLocker).OncePer(ctx, f.period, func(context.Context) error { return use() })
 	if ran {
 		return lost(err)
 	}
@@ -340,6 +360,3 @@ func lost(err error) error {
 	}
 	return err
 }
-
-// holderUsage is the help of the flag --holder.
-const holderUsage = "name under which others see this process in lists of locks; by default its host and process id"

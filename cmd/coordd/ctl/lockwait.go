@@ -69,7 +69,11 @@ const outagePause = 250 * time.Millisecond
 func (s *settings) awaitLock(ctx context.Context, c *client.Client, p *cli.Printer, name string, f lockFlags) (session *concurrency.Session, m locker, err error) {
 	warn, end := waitWarnings(p)
 	defer end()
-	defer cli.BeginUsualWait(ctx, fmt.Sprintf("waiting for the lock %q", name))()
+	activity := "waiting for the lock %q"
+	if f.proposal != nil {
+		activity = "waiting to become the leader of %q"
+	}
+	defer cli.BeginUsualWait(ctx, fmt.Sprintf(activity, name))()
 	if f.period > 0 {
 		defer time.AfterFunc(f.period, func() { warn(period.LongWait(name, f.period)) }).Stop()
 	}

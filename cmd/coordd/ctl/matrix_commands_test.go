@@ -13,11 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/group"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testbed"
 )
 
 // transcript is the output of a command, which may still run.
@@ -214,13 +216,59 @@ func cliLockWithPartialRights(x *cell) {
 // oneJob is held while a command runs under a lock, because that uses the signals and the terminal of the process.
 var oneJob sync.Mutex
 
+// echo returns a command that prints a variable.
+func echo(variable string) []string {
+	if runtime.GOOS == "windows" {
+		return []string{"cmd", "/c", "echo %" + variable + "%"}
+	}
+	return []string{"sh", "-c", "echo $" + variable}
+}
+
+func cliElectCommand(x *cell) {
+	oneJob.Lock()
+	defer oneJob.Unlock()
+	x.wantListed(x.cli("elect --ttl 600 --try app/boss me --", echo("COORDD_LOCK_KEY")...), "app/boss/")
+	x.wantStored("app/", "")
+	must.OK(x, concurrency.NewElection(x.session(), "app/boss").Campaign(x.ctx, "other"))
+	x.wantText(x.command().execute(x.ctx, "elect --try app/boss me --", echo("COORDD_LOCK_KEY")...), "exit code 75")
+}
+
+func cliRun(x *cell) {
+	oneJob.Lock()
+	defer oneJob.Unlock()
+	x.seed("app/config/db/url=one")
+	x.wantListed(x.cli("run --env-prefix app/config/ --", echo("KV_DB_URL")...), "one")
+	if runtime.GOOS == "windows" {
+		return // it has no sleep
+	}
+
+	wantRegistered := func(what string, ok func(*kvpb.KeyValue) bool) (kv *kvpb.KeyValue) {
+		testbed.Until(x, what, func() bool {
+			if all := x.stored("app/web/"); len(all) > 0 {
+				kv = all[0]
+			}
+			return kv != nil && ok(kv)
+		})
+		return kv
+	}
+	ctx, interrupt := context.WithCancel(x.ctx)
+	defer interrupt()
+	ended := make(chan error, 1)
+	go func() {
+		ended <- x.command().execute(ctx, "run --register app/web/a=here --ttl 600 --drain 0 --env-prefix app/config/ --splay 0 -- sleep 600")
+	}()
+	first := wantRegistered("the registration", func(kv *kvpb.KeyValue) bool { return string(kv.Value) == "here" })
+	x.seed("app/config/db/url=two")
+	wantRegistered("the restart", func(kv *kvpb.KeyValue) bool { return kv.Lease != first.Lease })
+	interrupt()
+	must.OK(x, <-ended)
+	x.wantStored("app/web/", "")
+}
+
 func cliLockCommand(x *cell) {
 	oneJob.Lock()
 	defer oneJob.Unlock()
-	job := []string{"sh", "-c", "echo $COORDD_LOCK_KEY"}
-	if runtime.GOOS == "windows" {
-		job = []string{"cmd", "/c", "echo %COORDD_LOCK_KEY%"}
-	}
+	job := echo("COORDD_LOCK_KEY")
 	x.wantListed(x.cli("lock --ttl 600 --once-per 1h app/job --", job...), "app/job/")
 	equal(x, x.cli("lock --ttl 600 --once-per 1h app/job --", job...), "")
 	x.wantText(pairs(x.stored("app/")...), x.full("app/job.last-run="))

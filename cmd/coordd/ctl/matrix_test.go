@@ -178,6 +178,8 @@ var features = []feature{
 	{name: "cli lock, command", run: cliLockCommand, realTime: true},
 	{name: "cli locks", run: cliLocks},
 	{name: "cli elect", run: cliElect},
+	{name: "cli elect, command", run: cliElectCommand, realTime: true},
+	{name: "cli run", run: cliRun, realTime: true},
 	{name: "cli dump and load", run: cliDumpAndLoad},
 	{name: "cli dump, forbidden", run: cliForbiddenDump},
 	{name: "cli revert", run: cliRevert},

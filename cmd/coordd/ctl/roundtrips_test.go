@@ -74,8 +74,8 @@ var uncounted = slices.Concat(
 		downgrade member move-leader snapshot`),
 	// They run until they are interrupted, or for a given time.
 	strings.Fields(`bench check console elect make-mirror top watch`),
-	// It starts a process, or runs until it is interrupted.
-	[]string{"lock"},
+	// They start a process, or run until they are interrupted.
+	[]string{"lock", "run"},
 	// TestRoundTripsOfCredentials has this one.
 	[]string{"credentials"})
 
