@@ -76,6 +76,14 @@ func TestDataAndClientsSurviveRestarts(t *testing.T) {
 	}
 }
 
+// With a directory for snapshots, each initial member waits until the others answer.
+func TestMembersWithScheduledSnapshotsStart(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		cluster := coorddtest.Start(t, 3, func(cfg *embed.Config) { cfg.Backup.Dir = t.TempDir() })
+		put(t, cluster.Client(), "k")
+	})
+}
+
 func TestIsolatedHolderLosesItsLock(t *testing.T) {
 	testenv.SkipLong(t)
 	virtual(t, func(t *testing.T) {

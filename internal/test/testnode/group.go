@@ -2,10 +2,13 @@ package testnode
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
 	"testing"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
@@ -55,11 +58,26 @@ func StartNamed(t testing.TB, size int, name func(int) string, configure func(*e
 			g.Stop(i)
 		}
 	})
-	for i, cfg := range g.configs {
-		g.nodes[i] = start(t, cfg)
-	}
+	must.OK(t, g.bootstrap())
 	g.awaitReady()
 	return g
+}
+
+// bootstrap starts the initial members concurrently, because with Config.Backup.Dir each waits for the others.
+func (g *Group) bootstrap() error {
+	starts, ctx := errgroup.WithContext(Context(g.t))
+	failures := make([]error, len(g.configs))
+	for i, cfg := range g.configs {
+		starts.Go(func() (err error) {
+			if g.nodes[i], err = embed.Start(ctx, cfg); err != nil {
+				failures[i] = fmt.Errorf("cannot start member %s: %w", cfg.Name, err)
+			}
+			return err
+		})
+	}
+	// The first failure ends the other starts. Which one that is depends on chance, so all are reported.
+	_ = starts.Wait()
+	return errors.Join(failures...)
 }
 
 // addConfig appends the configuration of a member of the given cluster.
