@@ -19,7 +19,7 @@ const aboutProgram = "help manual version completion"
 var tasks = []struct{ label, title, commands string }{
 	{"run", "Run a local cluster or a proxy:", "cluster gateway grpc-proxy sample-config"},
 	{"keys", "Read and write keys:", "get ls put del txn watch history lease"},
-	{"locks", "Lock, elect and run services:", "lock locks elect run"},
+	{"locks", "Lock, elect, run and configure services:", "lock locks elect run render"},
 	{"inspect", "Inspect a cluster:", "status doctor top console endpoint bench check hashkv"},
 	{"access", "Control access:", "secret credentials tenant user role auth quota"},
 	{"maintain", "Maintain a cluster:", "member move-leader alarm compaction defrag downgrade"},

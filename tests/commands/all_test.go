@@ -74,6 +74,7 @@ var testedElsewhere = map[string]string{
 	"backup open":      "TestOpen... in tests/archive",
 	"rebuild":          "TestRebuild... in tests/archive",
 	"rejoin":           "TestRebuild... in tests/archive",
+	"render":           "cmd/coordd/render, and TestMatrix in cmd/coordd/ctl",
 	"remove-damaged":   "TestRemoveDamaged in cmd/coordd/ctl",
 	"snapshot convert": "tests/recovery",
 	"credentials":      "TestCredentials... in tests/clients",

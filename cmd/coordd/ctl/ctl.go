@@ -43,7 +43,7 @@ func commands(s *settings) []*cobra.Command {
 		newGet(s), newPut(s), newDel(s), newTxn(s), newWatch(s), newCompaction(s), newHistory(s), newRevert(s),
 		newLease(s), newMember(s), newEndpoint(s), newAlarm(s), newMoveLeader(s), newDowngrade(s), newDefrag(s), newSnapshot(s),
 		newLock(s), newLocks(s), newElect(s), newMakeMirror(s), newBench(s), newAuth(s), newUser(s), newRole(s), newQuota(s), newTenant(s),
-		newRun(s), newLs(s), newDump(s), newLoad(s), offline.NewRejoin(s.forFiles(), rejoinedCluster{s}))
+		newRun(s), newRender(s), newLs(s), newDump(s), newLoad(s), offline.NewRejoin(s.forFiles(), rejoinedCluster{s}))
 	list = append(append(list, s.online(newStatus(s), newTop(s), newConsole(s))...), newDoctor(s), newCredentials(s))
 	for _, c := range list {
 		s.register(c.PersistentFlags())

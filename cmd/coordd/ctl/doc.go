@@ -23,7 +23,7 @@
 // # How a command works
 //
 // Each command creates a client and sends one request, which must finish within --command-timeout.
-// The commands watch, lease keep-alive, lock, elect, run, snapshot save and make-mirror have no such
+// The commands watch, lease keep-alive, lock, elect, run, snapshot save, render and make-mirror have no such
 // limit and can be interrupted. For history, revert, locks, ls, dump and load, it applies to each response.
 // The command passes the response to a printer as a view, which has
 // one form for each format of --write-out. If the view lacks the form, the exit code is 4. All

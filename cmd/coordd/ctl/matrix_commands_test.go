@@ -378,3 +378,18 @@ func cliMirror(x *cell) {
 	x.cliFails("make-mirror "+x.endpoint+login+" --prefix app/from/ --dest-prefix app/ --delete-extra", "overlap in one cluster")
 	x.wantStored("app/", "app/from/a=1")
 }
+
+func cliRender(x *cell) {
+	x.seed("app/a=1 app/b=2")
+	template := filepath.Join(x.TempDir(), "template")
+	file := template + ".out"
+	must.OK(x, os.WriteFile(template, []byte(`{{key "a"}}{{range list ""}} {{.Key}}={{.Value}}{{end}}`), 0o600))
+	flags := "--prefix app/ --template " + template + ":" + file
+	x.cli("render --once " + flags)
+	equal(x, string(must.Get(os.ReadFile(file))(x)), "1 a=1 b=2")
+
+	x.cliBlocks("render " + flags)
+	x.seed("app/c=3")
+	elapse(time.Second)
+	equal(x, string(must.Get(os.ReadFile(file))(x)), "1 a=1 b=2 c=3")
+}

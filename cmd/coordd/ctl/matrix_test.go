@@ -186,6 +186,7 @@ var features = []feature{
 	{name: "cli revert, snapshot", run: cliRevertFromSnapshot},
 	{name: "cli revert, archive", run: cliRevertFromArchive, archived: true},
 	{name: "cli make-mirror", run: cliMirror},
+	{name: "cli render", run: cliRender},
 }
 
 func TestMatrix(t *testing.T) {

@@ -73,7 +73,7 @@ var uncounted = slices.Concat(
 	strings.Fields(`abort-takeover backup hashkv import migrate overrule rebuild rejoin remove-damaged secret
 		downgrade member move-leader snapshot`),
 	// They run until they are interrupted, or for a given time.
-	strings.Fields(`bench check console elect make-mirror top watch`),
+	strings.Fields(`bench check console elect make-mirror render top watch`),
 	// They start a process, or run until they are interrupted.
 	[]string{"lock", "run"},
 	// TestRoundTripsOfCredentials has this one.

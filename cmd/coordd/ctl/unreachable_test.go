@@ -87,6 +87,7 @@ locks
 elect a b
 elect a --listen
 make-mirror 127.0.0.1:1
+render --once --prefix p/ --template SECRET:FILE
 bench put
 auth enable
 auth disable
