@@ -101,7 +101,7 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 
 # The packages of the module tests/ that have a target of their own. make test LONG=1 runs all others.
 interop := recovery archive commands front inputs interchange monitoring takeover helm bench
-long    := integration scenarios load
+long    := integration load
 apart   := $(interop) $(long) install arm conformance power damage releases robustness hosts python
 
 # The packages of the module tests/ that make test runs.

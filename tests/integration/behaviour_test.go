@@ -75,3 +75,16 @@ func limited(t *testing.T) context.Context {
 	t.Cleanup(cancel)
 	return ctx
 }
+
+// single starts a cluster of one process and returns a client. The process must run until the end
+// of the test.
+func single(t *testing.T, args ...string) (*cluster.Member, *clientv3.Client) {
+	t.Helper()
+	c := cluster.New(t, 1, args...)
+	t.Cleanup(func() {
+		if !c.Members[0].Running() {
+			t.Error("the process ended")
+		}
+	})
+	return c.Members[0], c.Etcd(t)
+}

@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/internal/test/must"
 )
@@ -102,35 +104,41 @@ func txn(t *testing.T, s testCluster) {
 	must.Get(c.Txn(ctx).Then(many[:128]...).Commit())(t)
 }
 
-// cancelledReads cancels large reads, which must have no other effect.
+// cancelledReads ends large reads at different moments, by a deadline or a cancellation. Each must return that error,
+// or its whole answer if that was faster.
 func cancelledReads(t *testing.T, s testCluster) {
+	const keys = 5000
 	c, ctx := s.Etcd(t), limited(t)
-	value := strings.Repeat("v", 500)
-	for i := 0; i < 5000; i += 100 {
-		var ops []clientv3.Op
-		for n := range 100 {
-			ops = append(ops, clientv3.OpPut(key(t, fmt.Sprintf("%05d", i+n)), value))
-		}
-		must.Get(c.Txn(ctx).Then(ops...).Commit())(t)
-	}
+	load(t, c, keys, func(i int) string { return key(t, fmt.Sprintf("%05d", i)) }, strings.Repeat("v", 500))
 	full := clientv3.OpGet(key(t, ""), clientv3.WithPrefix(), clientv3.WithSerializable())
-	cut := 0
+	read := func(ctx context.Context) error {
+		r, err := c.Txn(ctx).Then(full, full).Commit()
+		if err == nil && len(r.Responses[1].GetResponseRange().Kvs) != keys {
+			t.Errorf("the transaction returned %d keys", len(r.Responses[1].GetResponseRange().Kvs))
+		}
+		return err
+	}
+	cut := false
 	for i := range 60 {
 		short, cancel := context.WithTimeout(ctx, time.Duration(i%6)*500*time.Microsecond)
-		_, err := c.Txn(short).Then(full, full).Commit()
+		err := read(short)
 		cancel()
-		if err != nil {
-			cut++
-			if !errors.Is(err, context.DeadlineExceeded) && !strings.Contains(err.Error(), "deadline") {
-				t.Errorf("unexpected error of a cancelled read: %v", err)
-			}
+		cut = cut || err != nil
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !strings.Contains(err.Error(), "deadline") {
+			t.Errorf("unexpected error of an expired read: %v", err)
+		}
+
+		short, cancel = context.WithCancel(ctx)
+		time.AfterFunc(time.Duration(i)*time.Millisecond/3, cancel)
+		if err := read(short); err != nil && !errors.Is(err, context.Canceled) && status.Code(err) != codes.Canceled {
+			t.Errorf("unexpected error of a cancelled read: %v", err)
 		}
 	}
-	if cut == 0 {
-		t.Error("no read was cancelled")
+	if !cut {
+		t.Error("no read was cut short")
 	}
-	if got := must.Get(c.Get(ctx, key(t, ""), clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count != 5000 {
-		t.Errorf("there are %d keys afterwards, want 5000", got.Count)
+	if got := must.Get(c.Get(ctx, key(t, ""), clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count != keys {
+		t.Errorf("there are %d keys afterwards, want %d", got.Count, keys)
 	}
 }
 
@@ -275,5 +283,53 @@ func compaction(t *testing.T, s testCluster) {
 	}
 	if len(hash) != 1 {
 		t.Errorf("the members have different hashes: %v", hash)
+	}
+}
+
+// TestPagesAreTheList reads pages of a list like Kubernetes, beside many
+// other keys and while keys change. The pages must be the list at one revision.
+func TestPagesAreTheList(t *testing.T) {
+	t.Parallel()
+	_, c := single(t)
+	const pods, limit = 1000, 130
+	load(t, c, 20_000, func(i int) string { return fmt.Sprintf("/registry/events/%06d", i) }, "event")
+	load(t, c, pods, func(i int) string { return fmt.Sprintf("/registry/pods/%04d", i) }, "pod")
+	const prefix = "/registry/pods/"
+	whole := must.Get(c.Get(limited(t), prefix, clientv3.WithPrefix()))(t)
+	var got []string
+	from, end, left := prefix, clientv3.GetPrefixRangeEnd(prefix), int64(pods)
+	for more := true; more; {
+		page := must.Get(c.Get(limited(t), from, clientv3.WithRange(end), clientv3.WithLimit(limit), clientv3.WithRev(whole.Header.Revision)))(t)
+		if more = page.More; page.Count != left || more != (left > limit) {
+			t.Fatalf("from %s: count %d, more %t, with %d keys left", from, page.Count, more, left)
+		}
+		for _, kv := range page.Kvs {
+			got = append(got, kv.String())
+		}
+		left -= int64(len(page.Kvs))
+		from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
+		must.Get(c.Put(limited(t), prefix+fmt.Sprintf("%04d-new", len(got)+3), "new"))(t)
+		must.Get(c.Delete(limited(t), prefix+fmt.Sprintf("%04d", len(got)+5)))(t)
+	}
+	for i, kv := range whole.Kvs {
+		if i >= len(got) || got[i] != kv.String() {
+			t.Fatalf("only the first %d of %d keys are equal", i, len(whole.Kvs))
+		}
+	}
+	if len(got) != pods {
+		t.Errorf("%d keys, want %d", len(got), pods)
+	}
+}
+
+// load puts n keys with one value, in large transactions.
+func load(t *testing.T, c *clientv3.Client, n int, name func(i int) string, value string) {
+	t.Helper()
+	const batch = 100 // operations in one transaction
+	for i := 0; i < n; i += batch {
+		var ops []clientv3.Op
+		for j := i; j < min(i+batch, n); j++ {
+			ops = append(ops, clientv3.OpPut(name(j), value))
+		}
+		must.Get(c.Txn(limited(t)).Then(ops...).Commit())(t)
 	}
 }

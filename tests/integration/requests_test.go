@@ -1,7 +1,9 @@
 package integration
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -173,8 +175,6 @@ func TestInvalidRequests(t *testing.T) {
 		request proto.Message
 		want    []codes.Code
 	}{
-		"sort target":     {"/etcdserverpb.KV/Range", &pb.RangeRequest{Key: []byte("k"), SortTarget: 100, SortOrder: 1}, []codes.Code{codes.InvalidArgument, codes.OK}},
-		"sort order":      {"/etcdserverpb.KV/Range", &pb.RangeRequest{Key: []byte("k"), SortOrder: 100}, []codes.Code{codes.InvalidArgument, codes.OK}},
 		"no key":          {"/etcdserverpb.KV/Range", &pb.RangeRequest{}, []codes.Code{codes.InvalidArgument}},
 		"no operation":    {"/etcdserverpb.KV/Txn", &pb.TxnRequest{Success: []*pb.RequestOp{{}}}, []codes.Code{codes.InvalidArgument, codes.OK}},
 		"compare of what": {"/etcdserverpb.KV/Txn", &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k"), Target: 77, Result: 88}}}, []codes.Code{codes.InvalidArgument, codes.OK}},
@@ -187,7 +187,6 @@ func TestInvalidRequests(t *testing.T) {
 			[]codes.Code{codes.OK, codes.InvalidArgument, codes.OutOfRange}},
 		"compact to a negative revision": {"/etcdserverpb.KV/Compact", &pb.CompactionRequest{Revision: -9}, []codes.Code{codes.OutOfRange, codes.OK}},
 		"role without permission":        {"/etcdserverpb.Auth/RoleGrantPermission", &pb.AuthRoleGrantPermissionRequest{Name: "r"}, []codes.Code{codes.InvalidArgument, codes.FailedPrecondition, codes.Unimplemented}},
-		"alarm of no kind":               {"/etcdserverpb.Maintenance/Alarm", &pb.AlarmRequest{Action: 1}, []codes.Code{codes.OK, codes.InvalidArgument, codes.Unimplemented}},
 		"alarm with no action":           {"/etcdserverpb.Maintenance/Alarm", &pb.AlarmRequest{Action: 99}, []codes.Code{codes.OK, codes.InvalidArgument, codes.Unimplemented}},
 	} {
 		_, err := x.call(limited(t), c.method, encode(t, c.request))
@@ -205,6 +204,60 @@ func TestInvalidRequests(t *testing.T) {
 		t.Errorf("error for invalid metadata: %v", err)
 	}
 	x.check(t)
+}
+
+// TestUndefinedValues sends requests with undefined enum values and invalid metadata. They must be refused as invalid.
+func TestUndefinedValues(t *testing.T) {
+	t.Parallel()
+	m, c := single(t)
+	must.Get(c.Put(limited(t), "k", "v"))(t)
+	// The client of gRPC refuses to send such requests.
+	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	defer transport.CloseIdleConnections()
+	call := func(method string, r proto.Message, version string) (code, text string) {
+		t.Helper()
+		data := must.Get(proto.Marshal(r))(t)
+		body := binary.BigEndian.AppendUint32([]byte{0}, uint32(len(data)))
+		req := must.Get(http.NewRequestWithContext(limited(t), http.MethodPost, m.ClientURL+method, bytes.NewReader(append(body, data...))))(t)
+		req.Header.Set("Content-Type", "application/grpc")
+		req.Header.Set("TE", "trailers")
+		if version != "" {
+			req.Header.Set("client-api-version", version)
+		}
+		resp := must.Get(transport.RoundTrip(req))(t)
+		defer resp.Body.Close()
+		must.Get(io.Copy(io.Discard, resp.Body))(t)
+		for _, h := range []http.Header{resp.Header, resp.Trailer} {
+			if h.Get("grpc-status") != "" {
+				return h.Get("grpc-status"), h.Get("grpc-message")
+			}
+		}
+		t.Fatalf("%s returned no status: %v", method, resp)
+		return "", ""
+	}
+	const get, alarm = "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Alarm"
+	invalid := fmt.Sprint(int(codes.InvalidArgument))
+	for _, x := range []struct {
+		method  string
+		request proto.Message
+		version string
+		want    string
+	}{
+		{get, &pb.RangeRequest{Key: []byte("k")}, "3.7.3", "0"},
+		{get, &pb.RangeRequest{Key: []byte("k"), SortOrder: 1, SortTarget: 100}, "", invalid},
+		{get, &pb.RangeRequest{Key: []byte("k"), SortOrder: 100}, "", invalid},
+		{get, &pb.RangeRequest{Key: []byte("k")}, "\xff\xfe", invalid},
+		// The request names no kind of alarm, so none is activated.
+		{alarm, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE}, "", "0"},
+	} {
+		if code, text := call(x.method, x.request, x.version); code != x.want {
+			t.Errorf("%v, version %q: %s %s, want %s", x.request, x.version, code, text, x.want)
+		}
+	}
+	if got := must.Get(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
+		t.Errorf("unexpected alarms: %v", got.Alarms)
+	}
 }
 
 // TestDeepNesting sends transactions that are nested as deeply as the size of a message permits.

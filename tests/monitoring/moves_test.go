@@ -64,7 +64,7 @@ var still = map[string]string{
 	"coordd_peer_queue_bytes":                               "needs a slow network; see TestQueue in package peer",
 	"coordd_proposals_queued":                               "needs many writes without a leader; see TestQueueMetrics in package server",
 	"coordd_proposals_queued_bytes":                         "needs many writes without a leader; see TestQueueMetrics in package server",
-	"coordd_quick_elections_total":                          "see TestQuickElection in package tests/load",
+	"coordd_quick_elections_total":                          "see TestQuickElection in package tests/integration",
 	"coordd_responses_bytes":                                "needs many large reads; see package pkg/budget",
 	"coordd_responses_waiting":                              "needs many large reads; see package pkg/budget",
 	"coordd_responses_waits_total":                          "needs many large reads; see package pkg/budget",

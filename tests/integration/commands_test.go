@@ -1,4 +1,4 @@
-package scenarios
+package integration
 
 import (
 	"errors"
@@ -13,8 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// TestTxnComparesLeaseOfMissingKey is about report 58. A transaction that compares the lease of a
-// missing key must execute its failure branch.
+// A transaction that compares the lease of a missing key must execute its failure branch.
 func TestTxnComparesLeaseOfMissingKey(t *testing.T) {
 	t.Parallel()
 	m, c := single(t)
@@ -32,9 +31,8 @@ func TestTxnComparesLeaseOfMissingKey(t *testing.T) {
 	}
 }
 
-// TestMirrorFromRevisionKeepsPrefix is about report 59. When make-mirror begins at a revision, the
-// copied keys must keep their names with the prefix. Keys with a lease are copied without it, and
-// deleted when the lease ends.
+// When make-mirror begins at a revision, the copied keys must keep their names with the prefix. Keys with a lease are
+// copied without it, and deleted when the lease ends.
 func TestMirrorFromRevisionKeepsPrefix(t *testing.T) {
 	t.Parallel()
 	from, c := single(t)

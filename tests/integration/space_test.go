@@ -1,4 +1,4 @@
-package scenarios
+package integration
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// TestNoSpaceHealsItself is about report 52. During the alarm NOSPACE, reads and all requests that
+// TestNoSpaceHealsItself fills the quota. During the alarm NOSPACE, reads and all requests that
 // free space must work. When there is space again, writes must work without a manual command. An
 // invalid request must always be refused as invalid, and must not raise the alarm.
 func TestNoSpaceHealsItself(t *testing.T) {
