@@ -99,6 +99,10 @@
 // snapshot. Another keeps the turn of a costly write whose caller has given up, until the member has caught up or
 // stops, or the request times out.
 //
+// A loop without work waits for an event, such as applyloop.State.Changed, and has no timer, see clock.Ticker. Some
+// loops never rest, among them Raft's tick and the checks of health, gray failures, other members and free space. They
+// tick at the same moments (clock.InStep), so they wake an idle process once.
+//
 // Close waits for the loops, but not for a read or a backup on a disk that hangs.
 //
 // No mutex of this package is held during a blocking call of another package.

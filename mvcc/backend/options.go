@@ -49,7 +49,7 @@ type Options struct {
 	ReadOnly bool
 	// NoSync omits every fsync. A power cut may then damage the file.
 	NoSync bool
-	// Mlock keeps the file's pages in memory. It needs Linux, and the right to lock any amount of memory.
+	// Mlock keeps the file's pages in memory, which slows Open. It needs Linux, and the right to lock unlimited memory.
 	Mlock bool
 	// CheckRow, if set, returns an error for a row that cannot be read. With it, Open uses a saved index and
 	// leaves most pages to [Backend.CheckLeaves], which the caller must call. It may be called concurrently.

@@ -2,10 +2,10 @@
 //
 // This package is not a supported API: programs should use client or embed.
 //
-// Keys and values are arbitrary bytes, which any client may have written. The results of this
-// package contain only printable characters and spaces. So they contain no escape sequence, no line
-// break and no character that changes the direction of the text. Only the line breaks of a format or
-// of a [Layout] stay.
+// Keys and values are arbitrary bytes, which any client may have written. The results of this package contain only
+// printable characters and spaces: no escape sequence, no line break, and no character that changes the direction of
+// the text. Only the line breaks of a format or of a [Layout] stay. So an error of several lines needs [Errorf]. Hints
+// and advice are layouts, so the names in them must be quoted. No other package quotes for shells.
 //
 // [Printable] is the rule for names. Commands rarely call it: their printers and errors use [Sprintf] and [ErrorText].
 package keytext

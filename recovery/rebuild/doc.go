@@ -7,6 +7,9 @@
 // check for a rebuild, and admit for a rejoin. Then a swap replaces the files. Package ask says who is at an address,
 // and package lineage how two clusters are related.
 //
+// A survey guesses nothing. The settings come from a preview of the member's start (package embed), and the real state
+// machine applies the WAL of a source.
+//
 // # Terms
 //
 //   - Source: data from which a cluster can begin: a member's directory, a data file or snapshot, or the archive.

@@ -19,6 +19,9 @@
 // and pre-vote. A new leader adds a quarter of the election timeout to each lease, so that none expires early. It
 // delays revokes by up to 250 ms and one heartbeat.
 //
+// Writes pause for one to two election timeouts instead if the leader's disk hangs, if votes are split, if the limit
+// for moves in package leader applies, or without pre-vote.
+//
 // # Addresses
 //
 // A member that starts at a new address stores it in the cluster. The stored address stays if the others still reach

@@ -41,9 +41,9 @@
 // which an operator prepares a directory to join a given cluster (rejoin.go).
 //
 // A member with damaged files has forgotten what it promised to Raft. So it rejoins with a new id, as after a lost
-// disk. Damage is a wrong checksum, a cut file, a failed read, a data file that is older than the WAL, or a WAL that
-// lacks committed entries. It must show in two attempts to open the files. A missing file, a permission, a full
-// disk and a newer format are no damage.
+// disk. Damage is a wrong checksum, a cut file, a failed read, a field that cannot be decoded, a data file that is older
+// than the WAL, or a WAL that lacks committed entries. It must show in two attempts to open the files. A missing file,
+// a permission, a full disk and a newer format are no damage.
 //
 //  1. The member finds its ids, its origin and the addresses of the others in whatever is left. The record of package
 //     splitbrain repeats them. Settings and callers add addresses.
