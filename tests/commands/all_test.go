@@ -56,7 +56,7 @@ var testedElsewhere = map[string]string{
 	"console":          "TestConsole in tests/clients",
 	"doctor":           "TestDoctor... in cmd/coordd/ctl; here its exit code would depend on the disk",
 	"gateway start":    "TestGateway in cmd/coordd",
-	"grpc-proxy start": "tests/scenarios",
+	"grpc-proxy start": "tests/integration",
 	"import":           "tests/recovery",
 	"load":             "TestLoad... in cmd/coordd/ctl",
 	"ls":               "TestLs in cmd/coordd/ctl",
