@@ -9,12 +9,29 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
+// RestError is the error of [Read] for a damaged WAL. Through it, offline tools reach the intact rest. A member must
+// never start from that rest, because the damaged part may have had its vote.
+type RestError struct {
+	Err error
+	// Continuing reads the WAL again, and returns the part after the last damage. It fails unless that part provably
+	// has all entries of the WAL after the committed entry with the given index and term.
+	//
+	// The hard state of the result may be outdated, and the term of its start is 0 if it is unknown.
+	Continuing func(index, term uint64) (*Recovered, error)
+}
+
+// Error returns the text of Err.
+func (e *RestError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *RestError) Unwrap() error { return e.Err }
+
 // withRest adds the way to the rest of the log in dir to an error that reports damage.
 func withRest(err error, fs vfs.FS, dir string) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	return &RestError[*Recovered]{Err: err, Continuing: func(index, term uint64) (*Recovered, error) {
+	return &RestError{Err: err, Continuing: func(index, term uint64) (*Recovered, error) {
 		r := &restReader{opener: opener{Log: &Log{fs: fs, dir: dir}}}
 		if err := errors.Join(r.readRest(), r.leave()); err != nil {
 			return nil, err

@@ -24,7 +24,7 @@ func restOf(t *testing.T, fs vfs.FS) func(index, term uint64) (*Recovered, error
 	if err == nil {
 		return nil
 	}
-	damaged, ok := errors.AsType[*RestError[*Recovered]](err)
+	damaged, ok := errors.AsType[*RestError](err)
 	if rec != nil || !errors.Is(err, ErrCorrupt) || !ok {
 		t.Fatalf("Read returns %v, %v", rec, err)
 	}

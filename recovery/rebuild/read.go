@@ -139,7 +139,7 @@ func (s *Source) readWAL(ctx context.Context, d datadir.Dir) error {
 // readPastDamage returns the intact rest of a WAL for which wal.Read has returned cause, provided that this rest
 // continues the data file. Otherwise it returns that error.
 func (s *Source) readPastDamage(cause error) (*wal.Recovered, error) {
-	damaged, ok := errors.AsType[*wal.RestError[*wal.Recovered]](cause)
+	damaged, ok := errors.AsType[*wal.RestError](cause)
 	if !ok {
 		return nil, cause
 	}

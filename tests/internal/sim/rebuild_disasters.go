@@ -285,7 +285,7 @@ func (u *rebuilder) damageOldRecords(group []*station) bool {
 		u.timeline.add(s.name, "damage in the first record of the WAL")
 		at, err := backend.PositionOf(s.disk.Data())
 		u.must(err)
-		var damaged *wal.RestError[*wal.Recovered]
+		var damaged *wal.RestError
 		if _, err := wal.Read(vfs.OS(), s.disk.WALDir()); !errors.As(err, &damaged) {
 			return false
 		}
