@@ -71,8 +71,11 @@ func (r *rebuilding) expectedVoters(chosen, state *Source) int {
 }
 
 // votersWithThis counts the voters among members. If this machine had a member without a vote, such as a read replica,
-// it counts too, because the rebuild gives it a vote beside the others.
+// it counts too, because the rebuild gives it a vote beside the others. Without members, the result is 0.
 func (m *Machine) votersWithThis(members []*member.Member) int {
+	if len(members) == 0 {
+		return 0
+	}
 	isThis := func(listed *member.Member) bool { return overlap(listed.PeerURLs, m.PeerURLs) }
 	voters := votersOf(members)
 	if !slices.ContainsFunc(voters, isThis) && (m.Replica || slices.ContainsFunc(members, isThis)) {

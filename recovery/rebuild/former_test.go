@@ -72,6 +72,7 @@ func TestExpectedVoters(t *testing.T) {
 		"wiped during a rebuild":   {Machine{PeerURLs: at(1), Expect: 3}, wiped, backup(Archive, "1", voters(1)), 3},
 		"other machines":           {Machine{PeerURLs: at(9), Expect: 3}, wiped, backup(Archive, "1", voters(5)), 3},
 		"other machines, no flag":  {Machine{PeerURLs: at(9)}, wiped, backup(Archive, "1", voters(5)), 5},
+		"other machines, replica":  {Machine{PeerURLs: at(9), Replica: true}, wiped, backup(Archive, "1", voters(5)), 5},
 		"read replica":             {Machine{PeerURLs: at(4)}, dir(4, "1", voters(3)), nil, 4},
 		"replica that was a voter": {Machine{PeerURLs: at(3), Replica: true}, dir(3, "1", voters(3)), nil, 3},
 	} {
