@@ -320,7 +320,7 @@ func TestJobEndsWithItsSupervisor(t *testing.T) {
 	const kills = " & echo begun; kill -9 $PPID; wait"
 	for _, onTerminal := range []bool{false, true} {
 		for _, script := range []string{"cat <&3", "set -m; cat <&3", "(timeout 1h cat <&3 &); cat <&3"} {
-			hold(t, "patient", onTerminal, "exec", script+kills).ends("Unguarded:true Spared:false Killed:true")
+			hold(t, "patient", onTerminal, "exec", script+kills).ends("Unsupervised:true Spared:false Killed:true")
 		}
 	}
 	// A holder with other children cannot tell whose orphans it has adopted, so only the anchor ends the job.

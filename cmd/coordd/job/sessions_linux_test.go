@@ -100,7 +100,7 @@ func TestJobEndsAfterItsWrapper(t *testing.T) {
 			p.signal(syscall.SIGKILL)
 		}
 	}
-	unguarded.ends("Unguarded:true Spared:false")
+	unguarded.ends("Unsupervised:true Spared:false")
 }
 
 // A launcher such as pg_ctl is the parent of its daemon for a while.
