@@ -70,7 +70,8 @@ func clientPackages(t *testing.T) (dirs []string) {
 		if err != nil || !entry.IsDir() {
 			return err
 		}
-		if entry.Name() == "internal" || entry.Name() == "testdata" {
+		// Package keyspace is not for programs.
+		if slices.Contains([]string{"internal", "testdata", "keyspace"}, entry.Name()) {
 			return fs.SkipDir
 		}
 		dirs = append(dirs, name)
