@@ -1,7 +1,7 @@
 package locklist
 
-// This file finds periodic jobs and groups of instances, and decides which of them have a
-// problem. The commands locks and doctor, the console and the metrics use it.
+// This file finds periodic jobs and groups of instances, and decides which of them have a problem. The commands locks
+// and doctor, the console and the metrics use it. For the command locks and the console, it also finds job queues.
 //
 // No index has jobs or groups, so a search reads the names of all keys in a range. It makes ordinary calls of a client.
 // So it has the permissions of its user, and works with etcd and through proxies.
@@ -33,6 +33,7 @@ import (
 	"github.com/coordd/coordd/pkg/fanout"
 	"github.com/coordd/coordd/pkg/keytext"
 	"github.com/coordd/coordd/protocol/groupkeys"
+	"github.com/coordd/coordd/protocol/jobkeys"
 	"github.com/coordd/coordd/protocol/period"
 )
 
@@ -46,17 +47,21 @@ const (
 // errLimit ends a search that has reached one of its limits.
 var errLimit = errors.New("the search has reached its limit")
 
-// ServiceSearch finds the jobs and groups in ranges of keys.
+// ServiceSearch finds the jobs, groups and queues in ranges of keys.
 type ServiceSearch struct {
 	Client *client.Client
 	Now    time.Time // preferably by the clock of the leader
 	// Timeout limits each call.
 	Timeout time.Duration
 	Until   time.Time // end of the search; zero for no limit, neither of time nor of memory
-	Limit   int       // maximum number of jobs, and of groups; 0 for no limit
+	Limit   int       // maximum number of jobs, of groups, and of queues; 0 for no limit
+	// FindQueues adds job queues to the search. Each lists at most QueueEntries entries of each role, or all for 0.
+	FindQueues   bool
+	QueueEntries int64
 
 	Jobs   []Job
 	Groups []Group
+	Queues []Queue
 	Cut    string // why the result is incomplete, or ""
 	// Unread is the error of the first job that could not be read.
 	Unread error
@@ -71,10 +76,11 @@ func (s *ServiceSearch) Prefix(ctx context.Context, prefix string) error {
 
 func prefixEnd(prefix string) string { return string(kvpb.PrefixEnd([]byte(prefix))) }
 
-// Range adds the jobs and the whole groups in a range. The results so far remain valid after an error. To reach a
-// limit is no error.
+// Range adds the jobs, and the whole groups and queues in a range. The results so far remain valid after an error. To
+// reach a limit is no error.
 func (s *ServiceSearch) Range(ctx context.Context, from, end string) error {
 	seen := map[string]bool{}
+	seenQueues := map[string]bool{}
 	err := s.each(ctx, from, end, func(page *rpcpb.RangeResponse) error {
 		var found []candidate
 		for _, kv := range page.Kvs {
@@ -83,6 +89,9 @@ func (s *ServiceSearch) Range(ctx context.Context, from, end string) error {
 			} else if name, ok := wholeGroup(kv, from, end); ok && !seen[name] && s.hasRoom(len(s.Groups)) {
 				seen[name] = true
 				found = append(found, candidate{name: name, group: true})
+			} else if name, ok := s.wholeQueue(kv, from, end); ok && !seenQueues[name] && s.hasRoom(len(s.Queues)) {
+				seenQueues[name] = true
+				found = append(found, candidate{name: name, queue: true})
 			}
 		}
 		return s.addAll(ctx, found, page.Header.GetRevision())
@@ -102,20 +111,35 @@ func wholeGroup(kv *kvpb.KeyValue, from, end string) (name string, ok bool) {
 		return "", false
 	}
 	name, ok = groupkeys.Name(string(kv.Key), kv.Lease)
-	prefix := string(groupkeys.Of(name))
-	return name, ok && prefix >= from && (end == "\x00" || end >= prefixEnd(prefix))
+	return name, ok && covers(from, end, string(groupkeys.Of(name)))
 }
 
-// candidate is a name that may be that of a job or a group.
+// wholeQueue is like wholeGroup, for a job queue.
+func (s *ServiceSearch) wholeQueue(kv *kvpb.KeyValue, from, end string) (name string, ok bool) {
+	if !s.FindQueues {
+		return "", false
+	}
+	name, ok = jobkeys.Name(kv.Key)
+	return name, ok && covers(from, end, name+"/")
+}
+
+// covers reports whether a range has all keys with a prefix.
+func covers(from, end, prefix string) bool {
+	return prefix >= from && (end == "\x00" || end >= prefixEnd(prefix))
+}
+
+// candidate is a name that may be that of a job, a group or a queue.
 type candidate struct {
 	name  string
 	group bool
+	queue bool
 }
 
-// examined is what the reads for a candidate have found. A group may have an error, too.
+// examined is what the reads for a candidate have found. A group or a queue may have an error, too.
 type examined struct {
 	job   *Job
 	group *Group
+	queue *Queue
 	err   error
 	// read is the size of the pairs.
 	read int
@@ -127,17 +151,20 @@ func (e examined) SizeVT() int { return e.read }
 // addAll examines the candidates of a page that was read at a revision, and adds the results in their order.
 func (s *ServiceSearch) addAll(ctx context.Context, found []candidate, revision int64) error {
 	// The candidates for a full list are not read. Only the caller's goroutine may look at the lists.
-	var jobsFull, groupsFull atomic.Bool
+	var jobsFull, groupsFull, queuesFull atomic.Bool
 	noteFull := func() {
 		jobsFull.Store(s.full(len(s.Jobs)))
 		groupsFull.Store(s.full(len(s.Groups)))
+		queuesFull.Store(s.full(len(s.Queues)))
 	}
 	noteFull()
 	return fanout.Each(ctx, found, func(ctx context.Context, c candidate) (e examined, _ error) {
 		switch {
 		case c.group && !groupsFull.Load():
 			e = s.examineGroup(ctx, c.name, revision)
-		case !c.group && !jobsFull.Load():
+		case c.queue && !queuesFull.Load():
+			e.queue, e.err = s.readQueue(ctx, c.name, revision)
+		case !c.group && !c.queue && !jobsFull.Load():
 			e.job, e.err = s.readJob(ctx, c.name)
 		}
 		return e, nil
@@ -149,14 +176,20 @@ func (s *ServiceSearch) addAll(ctx context.Context, found []candidate, revision 
 
 // add adds what was found for a candidate, unless its list is full.
 func (s *ServiceSearch) add(c candidate, e examined) error {
-	if c.group && !s.hasRoom(len(s.Groups)) || !c.group && !s.hasRoom(len(s.Jobs)) {
+	listed := len(s.Jobs)
+	if c.group {
+		listed = len(s.Groups)
+	} else if c.queue {
+		listed = len(s.Queues)
+	}
+	if !s.hasRoom(listed) {
 		return nil
 	}
 	if !s.Until.IsZero() && s.bytes > MaxServiceBytes {
 		return fmt.Errorf("%w of memory at the key %.200s", errLimit, keytext.Key([]byte(c.key())))
 	}
-	if c.group {
-		s.bytes += itemBytes + len(c.name) // also for a group that is left out, because Range remembers its name
+	if c.group || c.queue {
+		s.bytes += itemBytes + len(c.name) // also for one that is left out, because Range remembers its name
 	} else if !errors.Is(e.err, errLimit) {
 		s.Unread = cmp.Or(s.Unread, e.err)
 	}
@@ -168,6 +201,10 @@ func (s *ServiceSearch) add(c candidate, e examined) error {
 		s.Groups = append(s.Groups, *e.group)
 		s.bytes += e.group.size()
 	}
+	if e.queue != nil {
+		s.Queues = append(s.Queues, *e.queue)
+		s.bytes += e.queue.size()
+	}
 	return s.passOver([]byte(c.name), e.err)
 }
 
@@ -175,6 +212,9 @@ func (s *ServiceSearch) add(c candidate, e examined) error {
 func (c candidate) key() string {
 	if c.group {
 		return string(groupkeys.Of(c.name))
+	}
+	if c.queue {
+		return c.name + jobkeys.Jobs
 	}
 	return c.name + period.RecordSuffix
 }
@@ -191,7 +231,7 @@ func (s *ServiceSearch) hasRoom(n int) bool {
 	return true
 }
 
-// passOver returns err, unless it concerns only the job or group with a name. That must not hide the others.
+// passOver returns err, unless it concerns only the job, group or queue with a name. That must not hide the others.
 func (s *ServiceSearch) passOver(name []byte, err error) error {
 	switch CodeOf(err) {
 	case codes.ResourceExhausted, codes.OutOfRange, codes.FailedPrecondition, codes.DataLoss:
@@ -216,10 +256,10 @@ func (s *ServiceSearch) each(
 	ctx context.Context,
 	from, end string,
 	f func(*rpcpb.RangeResponse) error,
-	opt client.GetOption,
+	opts ...client.GetOption,
 ) error {
 	for size := int64(pageKeys); ; {
-		page, err := s.get(ctx, from, client.WithRange(end), client.WithLimit(size), opt)
+		page, err := s.get(ctx, from, append(opts, client.WithRange(end), client.WithLimit(size))...)
 		if CodeOf(err) == codes.ResourceExhausted && size > 1 { // the pairs are large, or responses are limited
 			size /= 2
 			continue

@@ -1,6 +1,6 @@
 package ctl
 
-// The files lockview_*.go print a [lockListing] of locks, periodic jobs and groups in each output format.
+// The files lockview_*.go print a [lockListing] of locks, periodic jobs, groups and job queues in each output format.
 
 import (
 	"fmt"
@@ -24,7 +24,8 @@ type lockListing struct {
 
 	Jobs   jobList
 	Groups groupList
-	Cut    string // why the search for jobs and groups is incomplete, or ""
+	Queues queueList
+	Cut    string // why the search for jobs, groups and queues is incomplete, or ""
 }
 
 // Show prints the listing, and returns an error if a lock could not be read.
@@ -41,9 +42,9 @@ func (l *lockListing) Show(p *cli.Printer) error {
 		fmt.Fprintln(p.ErrOut, l.omitted()) // there is no other place to report an error
 	}
 	// A script on a large store without jobs and groups would get this note each time.
-	if l.Cut != "" && (len(l.Jobs)+len(l.Groups) > 0 || p.Attended()) && (p.Format == "simple" || p.Format == "table") {
+	if l.Cut != "" && (len(l.Jobs)+len(l.Groups)+len(l.Queues) > 0 || p.Attended()) && (p.Format == "simple" || p.Format == "table") {
 		_, _ = fmt.Fprintf(p.ErrOut, "Not all keys were searched for periodic jobs: pass a longer prefix, or --limit 0.\n"+
-			"Groups can be missing, too. The reason: %s.\n", keytext.Printable(l.Cut)) // only information
+			"Groups and queues can be missing, too. The reason: %s.\n", keytext.Printable(l.Cut)) // only information
 	}
 	for _, lock := range l.Locks {
 		if lock.Err != nil {
@@ -144,6 +145,7 @@ func (l *lockListing) simple(w *cli.Lines) {
 	}
 	l.Jobs.simple(w)
 	l.Groups.simple(w)
+	l.Queues.simple(w)
 }
 
 func (l *lockListing) fields(w *cli.Lines) {
@@ -172,6 +174,7 @@ func (l *lockListing) fields(w *cli.Lines) {
 	w.Field("More", l.More)
 	l.Jobs.fields(w)
 	l.Groups.fields(w)
+	l.Queues.fields(w)
 	if l.Cut != "" {
 		w.Field("JobsCut", true)
 	}
@@ -195,7 +198,7 @@ func (l *lockListing) table() [][]string {
 			rows = append(rows, []string{name, kind, "", text, "", "", "", "", ""})
 		}
 	}
-	return slices.Concat(rows, l.Jobs.rows(), l.Groups.rows())
+	return slices.Concat(rows, l.Jobs.rows(), l.Groups.rows(), l.Queues.rows())
 }
 
 // json returns the JSON form. Bytes are in base64.
@@ -216,7 +219,8 @@ func (l *lockListing) json() any {
 		Jobs    jobList   `json:"jobs,omitempty"`
 		JobsCut bool      `json:"jobs_cut,omitempty"`
 		Groups  groupList `json:"groups,omitempty"`
-	}{[]lock{}, l.More, l.Jobs, l.Cut != "", l.Groups}
+		Queues  queueList `json:"queues,omitempty"`
+	}{[]lock{}, l.More, l.Jobs, l.Cut != "", l.Groups, l.Queues}
 	for _, x := range l.Locks {
 		none := []*coorddpb.LockEntry{} // instead of null
 		item := lock{

@@ -2,6 +2,7 @@ package ctl_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -328,4 +329,15 @@ func jobQueue(x *cell) {
 	must.OK(x, q.Add(x.ctx, "b"))
 	testbed.Until(x, "an empty queue", func() bool { return len(x.stored("app/q/jobs/")) == 0 })
 	x.wantStored("app/done/", "app/done/a=2 app/done/b=1")
+
+	failing := recipe.NewJobQueue(x.c, "app/f")
+	must.OK(x, failing.Add(x.ctx, "a"))
+	fail := func(context.Context, *recipe.Job) error { return errors.New("no route") }
+	x.spawn(func(ctx context.Context) error { return failing.Serve(ctx, recipe.RetryPolicy{Attempts: 2}, fail) })
+	for _, flag := range []string{"--retry", "--drop"} {
+		testbed.Until(x, "a job that is set aside", func() bool { return len(x.stored("app/f/aside/")) == 1 })
+		x.wantListed(x.cli("locks app/"), "queue app/f length 0 paused 0 aside 1", "attempt 2 has failed: no route")
+		x.cli("locks app/f " + flag + " all")
+	}
+	x.wantStored("app/f/aside/", "")
 }
