@@ -44,7 +44,7 @@ package console
 //	leases    leases with their keys (leases.go)
 //	locks     the names of locks and elections (locks.go)
 //	queues    their holders and waiters (locks.go)
-//	services  periodic jobs and groups, with their findings (services.go)
+//	services  periodic jobs and groups with their findings, and job queues (services.go)
 //	forget    deletes the record of a job (services.go)
 //	password  changes the password of a user (users.go)
 //	tenant    adds a tenant, as "coordd tenant add" does (users.go)

@@ -10,13 +10,17 @@ import (
 	"github.com/coordd/coordd/doctor"
 )
 
-// shownServices is the maximum number of jobs, and of groups, in a response.
+// shownServices is the maximum number of jobs, of groups, and of queues in a response.
 const shownServices = 100
+
+// queueEntries is the maximum number of entries of each role in a job queue.
+const queueEntries = 10
 
 // serviceList is the response of the route services.
 type serviceList struct {
 	Jobs   []locklist.Job   `json:"jobs,omitempty"`
 	Groups []locklist.Group `json:"groups,omitempty"`
+	Queues []locklist.Queue `json:"queues,omitempty"`
 	More   int              `json:"more"` // number of those that were found, and are left out
 	// Findings cover all jobs and groups that were found, including those that are left out.
 	Findings []doctor.Finding `json:"findings,omitempty"`
@@ -24,7 +28,7 @@ type serviceList struct {
 	Partial  bool             `json:"partial,omitempty"` // whether the user may read only a part of the keys
 }
 
-// services returns the jobs and groups whose keys begin with q.Key.
+// services returns the jobs, groups and queues whose keys begin with q.Key.
 func (v *visit) services(ctx context.Context, q *query) (any, error) {
 	r, err := v.readable(ctx, browse.PrefixSpan(q.Key))
 	if err != nil {
@@ -34,6 +38,8 @@ func (v *visit) services(ctx context.Context, q *query) (any, error) {
 		return nil, err
 	}
 	return v.withSearch(ctx, func(s *locklist.ServiceSearch) (any, error) {
+		s.FindQueues = q.Endpoint == "" // the overview names its endpoint, and shows only the findings
+		s.QueueEntries = queueEntries
 		for _, part := range r.Scope {
 			from, end := part.Bounds()
 			if err := s.Range(ctx, string(from), string(end)); err != nil {
@@ -43,11 +49,12 @@ func (v *visit) services(ctx context.Context, q *query) (any, error) {
 		l := serviceList{
 			Jobs:     problemsFirst(s.Jobs, func(j locklist.Job) bool { return j.Problem.Check != "" }),
 			Groups:   problemsFirst(s.Groups, func(g locklist.Group) bool { return g.Problem.Check != "" }),
+			Queues:   problemsFirst(s.Queues, func(q locklist.Queue) bool { return q.Aside > 0 }),
 			Findings: s.Report().Findings([]string{q.Endpoint}, v.commandFlags(q.Endpoint, false)),
 			Cut:      s.Cut,
 			Partial:  r.partial,
 		}
-		l.More = len(s.Jobs) - len(l.Jobs) + len(s.Groups) - len(l.Groups)
+		l.More = len(s.Jobs) - len(l.Jobs) + len(s.Groups) - len(l.Groups) + len(s.Queues) - len(l.Queues)
 		return l, nil
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/must"
 )
@@ -23,6 +24,8 @@ func TestServicesOfTenant(t *testing.T) {
 	}
 	s.putJob("b/hidden", "failed")
 	s.putJob("c/own", "failed")
+	must.OK(t, recipe.NewJobQueue(s.node.Client(), "b/hidden").Add(t.Context(), "job"))
+	must.OK(t, recipe.NewJobQueue(s.node.Client(), "c/queue").Add(t.Context(), "job"))
 	s.enableAuth("a/", "c/")
 	s.logIn("alice")
 	var l serviceList
@@ -30,6 +33,9 @@ func TestServicesOfTenant(t *testing.T) {
 	must.OK(t, json.Unmarshal([]byte(text), &l))
 	if !l.Partial || l.More != 1 || len(l.Findings) != 1 || string(l.Jobs[0].Name) != "c/own" || strings.Contains(text, "hidden") {
 		t.Error(text)
+	}
+	if len(l.Queues) != 1 || string(l.Queues[0].Name) != "c/queue" || l.Queues[0].Length != 1 {
+		t.Errorf("queues: %+v", l.Queues)
 	}
 	if code, text := s.call("forget", query{Key: []byte("c/own")}); code != http.StatusForbidden {
 		t.Errorf("a reader forgets a job: %d %s", code, text)

@@ -66,6 +66,15 @@ func consoleServices(s *store, b *tab) {
 	for range 51 {
 		s.join("web", 0, "")
 	}
+	const job = "0000000000000001-000000000000000"
+	s.put("mails/jobs/"+job+"1", "first mail")
+	s.put("mails/claims/"+job+"1", "", clientv3.WithLease(s.lease(3600)))
+	s.put("mails/aside/"+job+"2", fmt.Sprintf(`{"attempts":20,"error":%q}`+"\n%[1]s", markup))
+	b.see(".job-queue header", "1 set aside", "1 job, 1 worker")
+	b.see(".job-queue td", "oldest job", "busy worker", "first mail", job+"2", "Attempt 20 has failed: "+markup)
+	b.until(`!document.querySelector("main img, marquee")`)
+	b.screenshot("job-queue")
+
 	b.fill("[type=search]", "web")
 	b.count(".group tbody tr", 50)
 	b.click("button", "Show more")
