@@ -2,6 +2,8 @@ package releases
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,10 +11,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -36,6 +41,7 @@ func TestRecipesOfTwoReleases(t *testing.T) {
 	for release, server := range map[string]string{"previous": previous.program(t), "current": cluster.Program(t)} {
 		for name, test := range map[string]func(mix){
 			"jobs":    mix.testJobs,
+			"failed":  mix.testFailedJobs,
 			"queues":  mix.testQueues,
 			"lock":    mix.testLock,
 			"barrier": mix.testBarrier,
@@ -118,6 +124,49 @@ func (m mix) testJobs() {
 	kill(old)
 	m.expire("old")
 	m.awaitOnce("log/jobs/", 80)
+}
+
+// Workers of the last release leave paused jobs and those that are set aside alone, and finish both kinds afterwards.
+func (m mix) testFailedJobs() {
+	q := recipe.NewJobQueue(m.c, "jobs")
+	failAll := func(attempts int64) {
+		ctx, stop := context.WithCancel(m.Context())
+		defer stop()
+		failed := 0
+		policy := recipe.RetryPolicy{Attempts: attempts, Pause: time.Hour, Report: func(error) {
+			if failed++; failed == 20 {
+				stop()
+			}
+		}}
+		fail := func(context.Context, *recipe.Job) error { return errors.New("bad job") }
+		if err := q.Serve(ctx, policy, fail, concurrency.WithTTL(time.Hour)); !errors.Is(err, context.Canceled) {
+			m.Fatal(err)
+		}
+	}
+	m.produce(m.old, "aside")
+	failAll(1)
+	m.produce(m.old, "paused")
+	failAll(2)
+	m.start(m.old, "work", "old")
+	m.produce(m.old, "good")
+	m.awaitOnce("log/jobs/good", 20)
+	if done := m.await("log/jobs/", 20); len(done) != 20 {
+		m.Fatalf("failed jobs have run: %v", done)
+	}
+
+	for _, claim := range m.await("jobs/claims/", 20) {
+		must.Get(m.c.Delete(m.Context(), string(claim.Key)))(m) // as at the end of the pause
+	}
+	for job, err := range q.Aside(m.Context()) {
+		must.OK(m, err)
+		must.OK(m, q.Retry(m.Context(), job.ID))
+	}
+	m.awaitOnce("log/jobs/", 60)
+	for _, kv := range m.await("jobs/", 0) {
+		if !bytes.HasPrefix(kv.Key, []byte("jobs/idle/")) {
+			m.Errorf("the key %s is left", kv.Key)
+		}
+	}
 }
 
 func (m mix) testQueues() {
