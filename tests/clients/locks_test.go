@@ -340,10 +340,11 @@ func TestLockExamplesAreThoseOfTheManual(t *testing.T) {
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	page := read("../../docs/locks.md")
 
-	// The package tests/manual runs these files.
+	// The package tests/manual runs these files, except for the last one, which has its own test.
 	var guides string
 	for _, path := range []string{
 		"examples/lock/main.go", "examples/election/main.go", "tests/manual/example_test.go", "tests/manual/go_test.go",
+		"examples/jobs/main.go",
 	} {
 		guides += read("../../" + path)
 	}

@@ -120,7 +120,7 @@ func TestCodeIsPartOfExamples(t *testing.T) {
 		"tests/manual/coorddtest_test.go",
 		"tests/manual/example_test.go", "tests/manual/go_test.go",
 		"tests/manual/host_test.go", "console/example_test.go", "embed/example_rebuild_test.go",
-		"examples/cluster/main.go", "examples/node/main.js", "tests/clients/holders_test.go",
+		"examples/cluster/main.go", "examples/jobs/main.go", "examples/node/main.js", "tests/clients/holders_test.go",
 	}
 	for _, g := range guides {
 		files = append(files, "examples/"+g.program+"/main.go")
