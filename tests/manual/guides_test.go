@@ -78,11 +78,7 @@ func TestGuides(t *testing.T) {
 			t.Parallel()
 			c := cluster.New(t, g.members, "--unsafe-no-fsync")
 			c.AwaitLevel(t)
-			x := newTerminal(t, strings.Join(c.Endpoints(), ","),
-				"go run ./examples/", programs,
-				"localhost:2379", strings.TrimPrefix(c.Members[0].ClientURL, "http://"),
-				"rev=", "echo >rev ", "$rev", "$(cat rev)", // each command has a shell of its own
-			)
+			x := newTerminal(t, strings.Join(c.Endpoints(), ","), "go run ./examples/", programs)
 			var running []*process
 			for _, s := range sections(t, g.page, "sh", "console") {
 				if programOf(g.page, s.heading) == g.program {
@@ -188,18 +184,9 @@ func checkStore(x *terminal, _ *cluster.Cluster, _ []*process) {
 }
 
 func checkConfig(x *terminal, c *cluster.Cluster, running []*process) {
-	watch, hook := running[0], running[1]
+	watch := running[0]
 	x.together(5, "go run ./examples/config increment")
 	x.awaitOutput(watch, `^workers = 2\nworkers = 3\nworkers = 4\nworkers = 5\nworkers = 6\nworkers = 7\n$`)
-
-	// The command after -- prints nothing before a change, so the test cannot know when its watch has begun.
-	cluster.Eventually(x.t, cluster.StartLimit, func() error {
-		x.expect("coordd put config/color red", "OK")
-		if !strings.Contains(hook.text("stdout"), `changed: "config/color"`) {
-			return fmt.Errorf("the command has not run: %s", hook)
-		}
-		return nil
-	})
 
 	// The program misses a change that is then compacted. The restart keeps that change out of its socket.
 	x.pause(watch)

@@ -39,7 +39,7 @@ func steps(b block) []step {
 	}
 	for _, part := range strings.Split("\n"+text, "\n$ ")[1:] {
 		command, output, _ := strings.Cut(part, "\n")
-		if input, rest, ok := strings.Cut(output, "\nEOF\n"); ok && strings.HasSuffix(command, "<<'EOF'") {
+		if input, rest, ok := strings.Cut(output+"\n", "\nEOF\n"); ok && strings.HasSuffix(command, "<<'EOF'") {
 			command, output = command+"\n"+input+"\nEOF", rest
 		}
 		if strings.HasPrefix(output, "Error: ") {
