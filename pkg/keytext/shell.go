@@ -67,7 +67,7 @@ func shellWord(s string) string {
 	case s != "" && s[0] != '=' && s[0] != '%' && !strings.ContainsFunc(s, special): // zsh expands =name, and fish %self
 		return s
 	case Printable(s) == s:
-		return singleQuoted(s)
+		return SingleQuoted(s)
 	}
 	var b strings.Builder
 	for _, c := range []byte(s) {
@@ -83,9 +83,11 @@ func shellWord(s string) string {
 	return "$'" + b.String() + "'"
 }
 
-// singleQuoted returns s in single quotes. Within them, fish takes \\ and \' for escapes, so the first backslash of
-// such a pair goes outside the quotes. Windows has no fish, but paths such as \\host\share.
-func singleQuoted(s string) string {
+// SingleQuoted returns s in single quotes. Unlike [Command], it is for scripts: line breaks and other characters that
+// are not printable stay as they are, so each POSIX shell reads the word. s must have no NUL byte.
+func SingleQuoted(s string) string {
+	// Within the quotes, fish takes \\ and \' for escapes, so the first backslash of such a pair goes outside them.
+	// Windows has no fish, but paths such as \\host\share.
 	var b strings.Builder
 	for i, c := range []byte(s) {
 		escapes := c == '\\' && (i+1 == len(s) || s[i+1] == '\\' || s[i+1] == '\'')

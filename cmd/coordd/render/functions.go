@@ -13,6 +13,7 @@ import (
 	"text/template"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/pkg/keytext"
 	"github.com/coordd/coordd/pkg/userfile"
 )
 
@@ -169,7 +170,6 @@ func toJSON(v any) (string, error) {
 	return string(text), err
 }
 
-// shellQuote always quotes, with the one form that each POSIX shell reads.
 func shellQuote(v any) (string, error) {
 	if _, err := present(v); err != nil {
 		return "", err
@@ -178,7 +178,7 @@ func shellQuote(v any) (string, error) {
 	if strings.ContainsRune(text, 0) {
 		return "", errors.New("the value has a NUL byte, which a shell cannot hold")
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'", nil
+	return keytext.SingleQuoted(text), nil
 }
 
 func env(name string) (string, error) {
