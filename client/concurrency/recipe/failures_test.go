@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -94,12 +95,12 @@ func TestServeRetriesAndSetsAside(t *testing.T) {
 			c.add("bad")
 			c.want("bad", moment)
 			for _, pause := range []time.Duration{10 * time.Second, 20 * time.Second, 30 * time.Second} {
-				time.Sleep(pause - time.Second)
+				synctest.Sleep(pause - time.Second)
 				c.add("good")
 				c.want("good", moment)
 				c.want("bad", 2*time.Second+pause/10)
 			}
-			time.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			job := c.wantAside("bad", 4, "bad job")
 			if n := reports.Load(); n != 4 || len(c.ran) > 0 {
 				c.Errorf("%d reports, and %d further runs", n, len(c.ran))
@@ -108,7 +109,7 @@ func TestServeRetriesAndSetsAside(t *testing.T) {
 			must.OK(c, c.queue().Retry(c.ctx, job.ID))
 			c.want("bad", moment)
 			wantIs(c.T, "drop of a job in the queue", c.queue().Drop(c.ctx, job.ID), recipe.ErrNotAside)
-			time.Sleep(2 * time.Minute)
+			synctest.Sleep(2 * time.Minute)
 			c.wantAside("bad", 4, "bad job")
 			must.OK(c, c.queue().Drop(c.ctx, job.ID))
 			wantIs(c.T, "retry of a dropped job", c.queue().Retry(c.ctx, job.ID), recipe.ErrNotAside)
@@ -128,7 +129,7 @@ func TestServeOtherFailures(t *testing.T) {
 		withCrew(t, func(c *crew) {
 			c.add("job")
 			c.serve(c.ctx, c.node.Conn(), recipe.RetryPolicy{Attempts: 2}, f)
-			time.Sleep(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 			c.wantAside("job", 2, want)
 		})
 	}
@@ -172,12 +173,12 @@ func TestServeWithoutSpace(t *testing.T) {
 			return c.failBad(ctx, job)
 		})
 		c.want("bad", moment)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		if c.keys("q/jobs/").Count != 1 || len(c.ran) > 0 {
 			c.Fatalf("after %d further runs, the queue has %v", len(c.ran), c.keys("q/").Kvs)
 		}
 		full.Store(false)
-		time.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		c.wantAside("bad", 1, "bad job")
 	})
 }
@@ -190,7 +191,7 @@ func TestServeInFullQuotaOfKeys(t *testing.T) {
 		c.add("bad")
 		c.add("good")
 		c.serve(c.ctx, c.node.Conn(), recipe.RetryPolicy{Attempts: 3}, c.failBad)
-		time.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		job := c.wantAside("bad", 3, "bad job")
 		must.Get(c.node.Client().SetQuota(c.ctx, "q/", client.QuotaLimits{Keys: 1}))(c)
 		wantIs(c.T, "retry", c.queue().Retry(c.ctx, job.ID), errs.ErrPrefixQuota)
@@ -210,7 +211,7 @@ func TestServeInFullQuotaOfBytes(t *testing.T) {
 		c.want(large, moment)
 		c.want("good", moment)
 		must.Get(c.node.Client().SetQuota(c.ctx, "q/", client.QuotaLimits{Bytes: 1 << 20}))(c)
-		time.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		c.wantAside(large, 1, "bad job")
 	})
 }
@@ -242,9 +243,9 @@ func TestServeAmongManyPausedJobs(t *testing.T) {
 			must.Get(c.node.Client().Txn(c.ctx).Then(ops...).Commit())(c)
 		}
 		c.serve(c.ctx, smallReads{c.node.Conn(), c.T}, recipe.RetryPolicy{}, c.failBad)
-		time.Sleep(5 * time.Second) // for some polls
+		synctest.Sleep(5 * time.Second) // for some polls
 		for _, i := range []int{0, 1, 700, 2500, jobs - 40, jobs - 1} {
-			time.Sleep(moment)
+			synctest.Sleep(moment)
 			must.Get(c.node.Client().Delete(c.ctx, "q/claims/"+id(i)))(c)
 			c.want(fmt.Sprint(i), moment)
 		}
