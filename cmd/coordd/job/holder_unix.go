@@ -14,9 +14,8 @@ import (
 const (
 	// minBeat and maxBeat limit the time between two messages of a holder.
 	minBeat, maxBeat = 10 * time.Millisecond, 250 * time.Millisecond
-	// silence is the time without a message after which the supervisor checks whether the holder is suspended. Programs
-	// that have got ^Z use it to restore the terminal.
-	silence = 2 * maxBeat
+	// serviceBeat replaces maxBeat and lastSurveyPause for a service, which has no lock to lose, and idles for months.
+	serviceBeat = 5 * time.Second
 	// maxRelayed is the number of signals that can wait in a queue. Further ones are dropped.
 	maxRelayed = 16
 )
@@ -31,7 +30,7 @@ type message struct {
 
 // beat returns the time until the holder's next message. It shrinks with the time that the lock has left, so that the
 // supervisor learns of a late renewal.
-func beat(left time.Duration) time.Duration { return min(max(left/8, minBeat), maxBeat) }
+func (s setup) beat(left time.Duration) time.Duration { return min(max(left/8, minBeat), s.MaxBeat) }
 
 // instant is a reading of the system's monotonic clock. Unlike a duration, it stays true if its sender is suspended.
 type instant int64
@@ -64,6 +63,9 @@ func (g *supervisor) catchUp(holder *os.File) bool {
 // listen receives the holder's messages, and returns when the lock is lost. A deadline only counts if no message waits
 // after it has passed, so a supervisor that was delayed does not kill a job whose lock was renewed.
 func (g *supervisor) listen(holder *os.File) {
+	// After this time without a message, the supervisor checks whether the holder is suspended. Programs that have got ^Z
+	// use it to restore the terminal.
+	silence := 2 * g.MaxBeat
 	socket := []unix.PollFd{{Fd: int32(holder.Fd()), Events: unix.POLLIN}}
 	for m, asleep := (message{Until: g.Until}), false; ; {
 		left := m.Until.left()

@@ -23,10 +23,11 @@ import (
 // Run runs c as a job, which is asked to end when ctx ends, and killed when held ends. It waits for processes that
 // cannot be killed for as long as held lasts. It changes c. An error means that the command has not started.
 func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err error) {
-	s := setup{Limits: limits, Holder: os.Getpid()}
+	s := setup{Limits: limits, Holder: os.Getpid(), MaxBeat: maxBeat}
 	relayed := make(chan os.Signal, maxRelayed)
 	defer signal.Stop(relayed)
 	if s.Service != nil {
+		s.MaxBeat = serviceBeat
 		if isTerminal(c.Stdin) {
 			c.Stdin = nil // a read from the background would stop the command
 		}
@@ -120,7 +121,7 @@ func runSupervised(
 	for end, kill := ctx.Done(), held.Done(); ; {
 		var m message
 		select {
-		case <-time.After(beat(time.Until(s.ValidUntil()))):
+		case <-time.After(s.beat(time.Until(s.ValidUntil()))):
 		case got := <-relayed:
 			m.Signal = int64(got.(syscall.Signal))
 		case got := <-forwarded:

@@ -67,7 +67,7 @@ func Probe(ctx context.Context, line string, environ []string) error {
 }
 
 // reapOrphans reaps the children of this process that end, until stop is called. It leaves the given ones, and those in
-// the home group, to the code that has started them.
+// the home group, to the code that has started them. The group 0 stands for all groups of an outer PID namespace.
 func reapOrphans(own ...int) (stop func()) {
 	home, _ := unix.Getpgid(0) // cannot fail for the calling process
 	exits := make(chan os.Signal, 1)
@@ -79,7 +79,7 @@ func reapOrphans(own ...int) (stop func()) {
 			probing.Lock()
 			pids, read := descendantTable()
 			for _, pid := range pids {
-				if p := read(pid); p.zombie && p.group != home && !slices.Contains(own, pid) {
+				if p := read(pid); p.zombie && (p.group != home || home == 0) && !slices.Contains(own, pid) {
 					syscall.Wait4(pid, nil, unix.WNOHANG, nil) // error ignored: it has another parent
 				}
 			}

@@ -26,7 +26,7 @@ type surveyor struct {
 
 // schedule sets the time until the next survey.
 func (s *surveyor) schedule(pause time.Duration) {
-	s.pause = min(pause, lastSurveyPause)
+	s.pause = pause
 	s.due = time.After(s.pause)
 }
 

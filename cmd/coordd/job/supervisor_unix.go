@@ -41,6 +41,7 @@ type setup struct {
 	Limits
 	Until      instant // the first result of ValidUntil
 	Holder     int     // the process id
+	MaxBeat    time.Duration
 	OnTerminal bool
 	NoSIGINT   bool // the command inherits that SIGINT is ignored, as in the background of a script
 	Anchor     int  // the id of the group that the anchor leads, or 0
@@ -354,7 +355,7 @@ func (g *supervisor) wait(exits <-chan os.Signal, timer <-chan time.Time) {
 		if g.frozen == nil {
 			g.surveyor.survey()
 		}
-		g.surveyor.schedule(2 * g.surveyor.pause)
+		g.surveyor.schedule(min(2*g.surveyor.pause, max(lastSurveyPause, g.MaxBeat)))
 	case g.verdict = <-g.verdicts:
 		g.Asked = g.Asked || g.verdict.interrupted
 	case s := <-g.keys:
