@@ -1,12 +1,14 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -41,7 +43,7 @@ start. If it is already running, it keeps its variables.
 To stop the service, send SIGTERM or SIGINT to run. It deletes the key, waits for --drain, and sends SIGTERM to all
 processes of the service. It kills what still runs after --stop-timeout. With systemd, set KillMode=mixed, or the service
 gets SIGTERM before its key is gone. SIGUSR1, SIGUSR2, SIGQUIT and, without a terminal, SIGHUP are passed on to the command.
-If run is killed, so is the service, and the key expires after --ttl.
+If run is killed or gets a second SIGTERM, the service is killed, and the key expires after --ttl.
 
 The command must stay in the foreground, and cannot read from the terminal. When it ends, run deletes the key, ends the
 remaining processes, and exits with the command's code, or 128 plus the number of its signal. Let your service manager
@@ -142,6 +144,11 @@ func (f *runFlags) checkHealth(s *pflag.FlagSet) error {
 		return errors.New("--check-url is no HTTP or HTTPS URL, such as http://127.0.0.1:8080/health")
 	case f.Check.Interval <= 0:
 		return fmt.Errorf("--check-interval is %v: it must be greater than 0, such as 2s", f.Check.Interval)
+	case f.Check.Command != "" && runtime.GOOS != "windows":
+		// With -n, the shell only parses the command.
+		if out, err := exec.Command("/bin/sh", "-n", "-c", f.Check.Command).CombinedOutput(); err != nil {
+			return fmt.Errorf("the shell cannot run --check-command: %s", cmp.Or(strings.TrimSpace(string(out)), err.Error()))
+		}
 	}
 	return nil
 }
