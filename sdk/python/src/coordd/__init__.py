@@ -36,6 +36,7 @@ from ._errors import (
     UnknownOutcome,
 )
 from ._keys import Entry
+from ._snapshots import Snapshot
 from ._sync import Client, Held, Listing, Lock, Observer, Registration, View, Watch
 from ._watch import Event
 
@@ -72,6 +73,7 @@ __all__ = [
     "PermissionDenied",
     "Refused",
     "Registration",
+    "Snapshot",
     "Unavailable",
     "UnknownOutcome",
     "View",

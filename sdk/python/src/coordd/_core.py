@@ -33,6 +33,7 @@ from ._http import Message
 from ._leases import Keeper
 from ._lines import Lines
 from ._settings import Settings
+from ._shared import Trunk
 from ._waits import Flag
 
 Callback = Callable[[Any], object]
@@ -83,6 +84,7 @@ class Core:
         self.caller = Caller(settings, self.engine)
         self.keeper = Keeper(self.caller)
         self.lines = Lines(self.caller)
+        self.trunks: dict[str, Trunk] = {}
         # Any thread may add the with statement of a resource.
         self.guards: dict[Resource, Guard] = {}
 

@@ -1,7 +1,7 @@
 """A current copy of the keys with a prefix.
 
 Readers take no mutex. The changes of a revision reach the dict in one atomic update, in which None stands for a deleted
-key until it is removed. The host makes that update, so a view of AsyncClient changes only between steps of its tasks.
+key until it is removed. The host makes that update, so the entries of an AsyncView change only between steps of tasks.
 """
 
 import contextlib
@@ -16,21 +16,23 @@ from ._engine import Scope
 from ._errors import Closed, Compacted, Error, Refused
 from ._keys import Data, Entry, Pages, raw
 from ._log import log
+from ._shared import SharedWatcher
+from ._snapshots import Changes, History, Snapshot
 from ._waits import FOREVER, Flag
 from ._watch import Event, Watcher
 
-OnChange = Callable[[dict[str, Entry]], object]
+OnChange = Callable[[Snapshot], object]
 
 
-async def load(core: Core, prefix: Data) -> tuple[dict[str, Entry], Watcher]:
-    """Returns the keys with a prefix, and a watch of their further changes."""
+async def load(core: Core, prefix: Data, watch: Callable[[int], Watcher]) -> tuple[dict[str, Entry], Watcher]:
+    """Returns the keys with a prefix, and a watch of their further changes. watch gets the first revision."""
     while True:
         with contextlib.suppress(Compacted):
             pages = Pages(core.caller, prefix)
             entries: dict[str, Entry] = {}
             while pages.more:
                 entries.update((entry.key, entry) for entry in await pages.next())
-            watcher = Watcher(core.caller, prefix, True, pages.revision + 1)
+            watcher = watch(pages.revision + 1)
             await watcher.connect()
             return entries, watcher
 
@@ -56,6 +58,7 @@ class Follower:
         self.loaded = Flag()
         self.patience = 0.0
         self._on_change = on_change
+        self._history = History({})
         self._scope = Scope(core.engine, core.caller.scope)
         self._advanced = Flag()
         self._watcher: Watcher | None = None
@@ -119,9 +122,10 @@ class Follower:
             # A forked child reports its first keys when it has read them.
             changed = self.loaded.is_set()
             while True:
-                if changed and self._on_change and (done := callbacks.call(self._on_change, self.snapshot())):
-                    changed = False
-                    await done.until()
+                if changed and self._on_change:
+                    if done := callbacks.call(self._on_change, Snapshot(self._history, self.size)):
+                        changed = False
+                        await done.until()
                 changed |= await self._step()
         finally:
             if not self.core.caller.inherited:
@@ -155,7 +159,7 @@ class Follower:
 
     async def _load(self) -> bool:
         """Replaces all entries, and reports whether they have changed or are the first."""
-        entries, self._watcher = await load(self.core, self.prefix)
+        entries, self._watcher = await load(self.core, self.prefix, self._watch)
         revision = self._watcher.position
         if not self.loaded.is_set():
             # A reader that waits for the first keys blocks its event loop.
@@ -165,6 +169,9 @@ class Follower:
         changed = entries != self.entries
         await self._publish(lambda: self._replace(entries, revision))
         return changed
+
+    def _watch(self, revision: int) -> Watcher:
+        return SharedWatcher(self.core.caller, self.core.trunks, self.prefix, revision, self._confirm)
 
     async def _publish(self, change: Callable[[], None]) -> None:
         done = Flag()
@@ -178,14 +185,24 @@ class Follower:
 
     def _replace(self, entries: dict[str, Entry], revision: int) -> None:
         self.entries = {**entries}
+        if self._on_change:
+            self._history = History(entries)
         self._apply({}, revision)
 
-    def _apply(self, changes: dict[str, Entry | None], revision: int) -> None:
+    def _apply(self, changes: Changes, revision: int) -> None:
         self.entries.update(changes)
         for key, entry in changes.items():
             if not entry:
                 del self.entries[key]
         self.size = len(self.entries)
+        if self._on_change:
+            self._history.record(changes)
+            if self._history.full:
+                self._history = History(self.snapshot())
+        self._confirm(revision)
+
+    def _confirm(self, revision: int) -> None:
+        """Notes that the entries are those of a revision. It changes no entry, so the engine may call it itself."""
         self.revision = revision
         self.confirmed = _clock.now()
         self._refusal = None

@@ -16,7 +16,7 @@ from typing import Any
 
 from . import _clock
 from ._errors import Distrusted, Failure, Misfit, NotSent
-from ._waits import Flag, NoThread, Process, Wait, start_once
+from ._waits import Flag, NoThread, Process, Wait, over, start_once
 
 _CHUNK = 1 << 16
 
@@ -123,13 +123,13 @@ class Connection:
         # These are bytes that have arrived, but that read has not returned yet.
         self.unread = b""
 
-    async def read(self, deadline: float) -> bytes | None:
-        """Returns the next bytes, no bytes at the end, or None at the deadline."""
+    async def read(self, deadline: float, stop: Flag | None = None) -> bytes | None:
+        """Returns the next bytes, no bytes at the end, or None at the deadline. In an engine, stop ends it earlier."""
         try:
             while (data := self._buffered()) is None:
                 # This wait comes first, so that a busy stream cannot keep the other tasks from running.
-                await self._wait(deadline, selectors.EVENT_READ)
-                if not self._receive() and _clock.now() >= deadline:
+                await self._wait(deadline, selectors.EVENT_READ, stop)
+                if not self._receive() and over(deadline, stop):
                     return None
             return data
         except OSError as error:
@@ -208,8 +208,8 @@ class Connection:
             if not self._receive() and _clock.now() >= deadline:
                 raise OSError(errno.ETIMEDOUT, "the TLS handshake has timed out")
 
-    def _wait(self, deadline: float, events: int) -> Wait:
-        return Wait(deadline, None, self._socket.fileno(), events)
+    def _wait(self, deadline: float, events: int, stop: Flag | None = None) -> Wait:
+        return Wait(deadline, stop, self._socket.fileno(), events)
 
     async def _send(self, data: bytes, timeout: float, until_answered: bool = False) -> bool:
         self._unsent = memoryview(bytes(self._unsent) + data)

@@ -59,9 +59,12 @@ class Leaders(Reader[Entry | None]):
         self._watcher = None
 
     async def _load(self) -> list[Entry | None]:
-        entries, self._watcher = await load(self._core, self._prefix)
+        entries, self._watcher = await load(self._core, self._prefix, self._watch)
         self._arrange(entry for entry in entries.values() if not self._in_other_queue(entry))
         return self._news()
+
+    def _watch(self, revision: int) -> Watcher:
+        return Watcher(self._caller, self._prefix, True, revision)
 
     def _arrange(self, entries: Iterable[Entry]) -> None:
         self._keys = OrderedDict((entry.key, entry) for entry in sorted(entries, key=lambda entry: entry.created))

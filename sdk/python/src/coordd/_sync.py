@@ -332,7 +332,7 @@ class Client(BaseClient[Lock], _Closing):
     def follow(self, prefix: Data, *, on_change: OnChange | None = None) -> View:
         """Reads the keys with a prefix, and keeps that copy current, also after compactions and restores.
 
-        on_change gets a snapshot at the start and after changes. The view does not advance while on_change runs.
+        on_change gets a Snapshot at the start and after changes. The view does not advance while on_change runs.
         """
         _check_callback(on_change)
         feed = self._feed(prefix, on_change)

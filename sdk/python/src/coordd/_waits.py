@@ -112,6 +112,11 @@ class Wait:
         yield self
 
 
+def over(deadline: float, flag: Flag | None) -> bool:
+    """Reports whether a deadline has passed, or a flag is set."""
+    return _clock.now() >= deadline or (flag is not None and flag.is_set())
+
+
 # These are the threads of all engines. A forked child uses the ids of its parent's threads again.
 engine_threads: set[tuple[int, int]] = set()
 

@@ -11,7 +11,7 @@ takes 30 s.
 
 from collections import deque
 from dataclasses import dataclass
-from typing import Generic, Self, TypeVar
+from typing import Generic, Protocol, Self, TypeVar
 
 from wsproto.events import Ping
 
@@ -23,11 +23,14 @@ from ._http import Message
 from ._keys import Data, Entry, fields, revision_of, span
 from ._log import log
 from ._net import Connection
+from ._waits import Flag, over
 
 T = TypeVar("T")
 
-_QUIET = 1.0
+QUIET = 1.0
 _ANSWER_TIMEOUT = 3.0
+
+PROGRESS_REQUEST: Message = {"progress_request": {}}
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,8 +45,23 @@ def _event(event: Message) -> Event:
     return Event(**fields(event["kv"]), deleted=event.get("type") == "DELETE", expired=event.get("expired", False))
 
 
+class Source(Protocol):
+    """The messages of one watch at one member."""
+
+    url: str
+
+    async def create(self, request: Message) -> None:
+        """Requests the watch. The first message is the answer."""
+
+    async def receive(self, deadline: float) -> Message | None:
+        """Returns the next message, or None at the deadline."""
+
+    def close(self) -> None:
+        """Ends the watch."""
+
+
 class Stream:
-    """A WebSocket for watches at one member."""
+    """A WebSocket for watches at one member. With one watch, it implements Source."""
 
     def __init__(self, caller: Caller, url: str, connection: Connection) -> None:
         self.url = url
@@ -52,7 +70,7 @@ class Stream:
         self._connection = connection
         self._asked = False
         # At this time, the stream asks for a sign of life, or gives up if it has asked before.
-        self._alarm = _clock.now() + _QUIET
+        self._alarm = _clock.now() + QUIET
 
     @classmethod
     async def open(cls, caller: Caller, url: str, headers: dict[str, str], timeout: float) -> Self:
@@ -75,8 +93,12 @@ class Stream:
         """Sends frames."""
         await self._connection.write(frames, ATTEMPT_TIMEOUT)
 
-    async def receive(self, deadline: float) -> Message | None:
-        """Returns the next message, or None at the deadline."""
+    async def create(self, request: Message) -> None:
+        """Requests a watch."""
+        await self.send(self.codec.text({"create_request": request}))
+
+    async def receive(self, deadline: float, stop: Flag | None = None) -> Message | None:
+        """Returns the next message. It returns None at the deadline, or when stop is set."""
         while True:
             match self.codec.next():
                 case bytes(payload):
@@ -84,24 +106,24 @@ class Stream:
                 case Ping() as ping:
                     await self.send(self.codec.pong(ping))
                 case None:
-                    if not await self._read(deadline) and _clock.now() >= deadline:
+                    if not await self._read(deadline, stop) and over(deadline, stop):
                         return None
 
-    async def _read(self, deadline: float) -> bool:
-        """Reports whether bytes have arrived before the deadline and the alarm."""
-        data = await self._connection.read(min(deadline, self._alarm))
+    async def _read(self, deadline: float, stop: Flag | None) -> bool:
+        """Reports whether bytes have arrived before the deadline, the alarm and stop."""
+        data = await self._connection.read(min(deadline, self._alarm), stop)
         if data == b"":
             raise Failure("the connection of the watch was closed")
         if data:
             self.codec.feed(data)
             self._asked = False
-            self._alarm = _clock.now() + _QUIET
+            self._alarm = _clock.now() + QUIET
         elif _clock.now() >= self._alarm:
             if self._asked:
                 raise Silence("the member does not answer on the watch")
             self._asked = True
             self._alarm = _clock.now() + _ANSWER_TIMEOUT
-            await self.send(self.codec.text({"progress_request": {}}) + self.codec.ping())
+            await self.send(self.codec.text(PROGRESS_REQUEST) + self.codec.ping())
         return bool(data)
 
 
@@ -167,7 +189,7 @@ class Watcher(Reader[Event]):
             raise ValueError("revision must not be negative")
         self.position = revision - 1
         self._span = span(key, prefix)
-        self._stream: Stream | None = None
+        self._stream: Source | None = None
         self._warned = False
         # These identify the history that the watcher has seen so far.
         self._cluster = ""
@@ -205,7 +227,7 @@ class Watcher(Reader[Event]):
             self._stream = None
             stream.close()
 
-    async def _resume(self, deadline: float) -> Stream | None:
+    async def _resume(self, deadline: float) -> Source | None:
         patience = min(max(deadline - _clock.now(), ATTEMPT_TIMEOUT), self._caller.settings.timeout)
         try:
             await self._caller.retry(self._connect, patience)
@@ -223,15 +245,21 @@ class Watcher(Reader[Event]):
         self._check_history(present)
         if self.position < 0:
             self.position = revision_of(present)
-        request = self._span | {"start_revision": self.position + 1, "expired": True}
-        stream = await Stream.open(self._caller, url, headers, timeout)
+        self._stream = await self._open(url, headers, timeout)
+
+    async def _open(self, url: str, headers: dict[str, str], timeout: float) -> Source:
+        """Returns the messages after the position."""
+        return await self._start(await Stream.open(self._caller, url, headers, timeout), timeout)
+
+    async def _start(self, stream: Source, timeout: float) -> Source:
+        """Creates the watch on a stream, and returns the stream. After a failure, the stream is closed."""
         try:
-            await stream.send(stream.codec.text({"create_request": request}))
+            await stream.create(self._span | {"start_revision": self.position + 1, "expired": True})
             created = await stream.receive(_clock.after(timeout))
             if created is None:
                 raise Silence("the member has not started the watch in time")
             self._check_canceled(created)
-            self._stream = stream
+            return stream
         except BaseException:
             stream.close()
             raise
