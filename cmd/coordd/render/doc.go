@@ -21,5 +21,5 @@
 //
 // The caller's goroutine does all updates, one at a time. Package cache follows the keys meanwhile, and keeps no
 // history, so a slow command costs no memory. One more goroutine probes the cluster, because a watch is silent during
-// an outage (follow.go). Renderer.reporting serializes the reports of the two.
+// an outage (package probe). Renderer.reporting serializes the reports of the two.
 package render

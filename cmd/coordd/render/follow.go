@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/cache"
+	"github.com/coordd/coordd/cmd/coordd/probe"
 	"github.com/coordd/coordd/pkg/clock"
 )
 
@@ -18,8 +18,6 @@ const (
 	// The pause after a failed update doubles from firstRetry to lastRetry.
 	firstRetry = time.Second
 	lastRetry  = 30 * time.Second
-	// probeInterval is the pause between two probes of the cluster, and the time limit of each.
-	probeInterval = 5 * time.Second
 )
 
 // Once does one update.
@@ -56,11 +54,9 @@ func (r *Renderer) Follow(ctx context.Context, c *client.Client) error {
 // followView updates the files until ctx or the view ends. It closes the view.
 func (r *Renderer) followView(ctx context.Context, c *client.Client, view *cache.Cache, failures *failureLog) error {
 	defer view.Close()
-	var probing sync.WaitGroup
-	defer probing.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	probing.Go(func() { r.probe(ctx, c, view) })
+	note := func(event string) { r.note("%s", event) }
+	warn := func(err error) { r.warn(unreadable(err)) }
+	defer probe.Start(ctx, c, view, r.config.Prefix, note, warn)()
 	for {
 		keys, err := view.Present(ctx, r.config.Prefix, client.WithPrefix())
 		if err != nil {
@@ -95,32 +91,6 @@ func (r *Renderer) awaitChange(ctx context.Context, view *cache.Cache, rev int64
 	}
 	// The random part keeps the machines of a fleet from reloading at the same moment.
 	return clock.Sleep(ctx, r.config.Wait-rand.N(r.config.Wait/2+1))
-}
-
-// probe reports the start and the end of each outage, until ctx ends. It closes the view if the cluster was replaced by
-// one with a lower revision, where the watch would miss all changes up to the old revision.
-func (r *Renderer) probe(ctx context.Context, c *client.Client, view *cache.Cache) {
-	lost := false
-	// The first pause lets the view report wrong credentials.
-	for pause := firstRetry; clock.Sleep(ctx, pause) == nil; pause = probeInterval {
-		seen := view.Revision()
-		limited, cancel := context.WithTimeout(ctx, probeInterval)
-		now, err := c.Get(limited, r.config.Prefix+"\x00", client.WithCountOnly())
-		cancel()
-		switch {
-		case ctx.Err() != nil, errors.Is(err, errs.ErrPermissionDenied): // The view reports a refusal.
-		case err != nil && !lost:
-			r.warn(unreadable(err))
-			lost = true
-		case err == nil && now.Header.Revision < seen:
-			r.note("the revision of the cluster has fallen from %d to %d; reading all keys again", seen, now.Header.Revision)
-			view.Close()
-			return
-		case err == nil && lost:
-			r.note("the cluster responds again")
-			lost = false
-		}
-	}
 }
 
 // unreadable returns the report of a failure to read the keys.

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -162,5 +163,45 @@ func TestOnlyLastingValidChangesRestart(t *testing.T) {
 		want(nil)
 		put("c/a", "3")
 		want(errChanged)
+	})
+}
+
+func TestStaleVariablesAreReported(t *testing.T) {
+	inLab(t, func(l lab) {
+		for range 10 {
+			must.Get(l.c.Put(l.Context(), "c/a", "old"))(l)
+		}
+		var current atomic.Pointer[coorddtest.Cluster]
+		current.Store(l.cluster)
+		empty := coorddtest.Start(l.T, 1)
+		var reports sync.Map
+		s := l.service("")
+		s.Client = l.cluster.Client(client.WithDialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			return current.Load().Dial(ctx, address)
+		}))
+		s.Report = func(event string, _ error) { reports.Store(event, true) }
+		s.Variables.Prefix = "c/"
+		s.Restart = true
+		env := &environment{changed: make(chan struct{}, 1)}
+		defer must.Get(s.followVariables(l.Context(), env))(l)()
+		want := func(variable string, events ...string) {
+			l.Helper()
+			if time.Sleep(time.Minute); !slices.Equal(env.latest(), []string{variable}) {
+				l.Errorf("got %q, want %q", env.latest(), variable)
+			}
+			for _, event := range events {
+				if _, found := reports.LoadAndDelete(event); !found {
+					l.Errorf("got no report %q", event)
+				}
+			}
+		}
+
+		want("KV_A=old")
+		l.cluster.Stop(0)
+		want("KV_A=old", cannotFollow)
+		current.Store(empty)
+		want("KV_A=old", keeping)
+		must.Get(empty.Client().Put(l.Context(), "c/a", "new"))(l)
+		want("KV_A=new")
 	})
 }

@@ -29,6 +29,13 @@ func states(ctx context.Context, c *client.Client, key string, selected scope) i
 	return func(yield func([]*kvpb.KeyValue, error) bool) {
 		view := cache.New(c, key, opts...)
 		defer view.Close()
+		statesOf(ctx, view, key, keys...)(yield)
+	}
+}
+
+// statesOf is like states, for a view that the caller owns.
+func statesOf(ctx context.Context, view *cache.Cache, key string, keys ...client.KeysOption) iter.Seq2[[]*kvpb.KeyValue, error] {
+	return func(yield func([]*kvpb.KeyValue, error) bool) {
 		for {
 			r, err := view.Present(ctx, key, keys...)
 			if !yield(r.Pairs, err) || err != nil {

@@ -11,6 +11,9 @@ import (
 	"sync/atomic"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/cache"
+	"github.com/coordd/coordd/cmd/coordd/probe"
 	"github.com/coordd/coordd/pkg/clock"
 )
 
@@ -25,6 +28,12 @@ const (
 	maxEnvironment = 512 << 10
 	// entryOverhead is the space that a variable needs for its pointer and its terminator.
 	entryOverhead = 9
+)
+
+// These warnings mean that the variables may be stale.
+const (
+	cannotFollow = "Warning: cannot follow the keys, trying again"
+	keeping      = "Warning: keeping the last valid variables"
 )
 
 var (
@@ -131,23 +140,47 @@ func (s *Service) followVariables(ctx context.Context, env *environment) (stop f
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
+	replaced := false // the revision has fallen, and the new cluster has had no keys below the prefix yet
 	follow := func(succeeded func()) error {
-		for pairs, err := range states(ctx, s.Client, prefix, allBelow) {
-			if err != nil {
+		for {
+			err := s.followView(ctx, func(pairs []*kvpb.KeyValue) {
+				succeeded()
+				replaced = replaced && len(pairs) == 0
+				if replaced { // an empty cluster must not restart all instances without their configuration
+					s.Report(keeping, fmt.Errorf("the new cluster has no keys below %q: restore them", prefix))
+				} else if err := update(pairs); err != nil {
+					s.Report(keeping, err)
+				}
+			})
+			if !errors.Is(err, cache.ErrClosed) {
 				return err
 			}
-			succeeded()
-			if err := update(pairs); err != nil {
-				s.Report("Warning: keeping the last valid variables", err)
-			}
-			_ = clock.Sleep(ctx, settleTime/4) // limits the work and the warnings during a burst
+			replaced = true
 		}
-		return nil
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { s.persist(ctx, "Warning: cannot follow the keys, trying again", follow) })
+	wg.Go(func() { s.persist(ctx, cannotFollow, follow) })
 	return func() {
 		cancel()
 		wg.Wait()
 	}, nil
+}
+
+// followView calls use with the pairs below the prefix, at first and after changes, and reports outages. It returns the
+// first error, which is [cache.ErrClosed] if the revision of the cluster has fallen.
+func (s *Service) followView(ctx context.Context, use func([]*kvpb.KeyValue)) error {
+	prefix := s.Variables.Prefix
+	view := cache.New(s.Client, prefix, cache.History(1))
+	defer view.Close()
+	note := func(event string) { s.Report(event, nil) }
+	warn := func(err error) { s.Report(cannotFollow, err) }
+	defer probe.Start(ctx, s.Client, view, prefix, note, warn)()
+	for pairs, err := range statesOf(ctx, view, prefix, client.WithPrefix()) {
+		if err != nil {
+			return err
+		}
+		use(pairs)
+		_ = clock.Sleep(ctx, settleTime/4) // limits the work and the warnings during a burst
+	}
+	return nil
 }
