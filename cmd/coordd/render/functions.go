@@ -55,7 +55,9 @@ func (s keySet) functions() template.FuncMap {
 		"trimSpace":    strings.TrimSpace,
 		"split":        func(sep, text string) []string { return strings.Split(text, sep) },
 		"replaceAll":   func(from, to, text string) string { return strings.ReplaceAll(text, from, to) },
+		"printf":       printf,
 		printFunction:  present,
+		rangeFunction:  iterable,
 	}
 }
 
@@ -179,6 +181,16 @@ func shellQuote(v any) (string, error) {
 		return "", errors.New("the value has a NUL byte, which a shell cannot hold")
 	}
 	return keytext.SingleQuoted(text), nil
+}
+
+// printf replaces the function of package template, which would write "%!s(<nil>)" for a missing value.
+func printf(format string, args ...any) (string, error) {
+	for _, v := range args {
+		if _, err := present(v); err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf(format, args...), nil
 }
 
 func env(name string) (string, error) {

@@ -138,6 +138,8 @@ func TestTemplates(t *testing.T) {
 		object + `{{gt $j.n 1}} {{or (index $j "weight") 1}}`:               "true 1",
 		`{{env "RENDER_TEST" | trimSpace | split ","}}`:                     "[a b]",
 		`{{define "t"}}{{replaceAll "a" "b" .}}{{end}}{{template "t" "a"}}`: "b",
+		object + `{{range $i, $v := $j.a}}{{$i}}={{$v}} {{end}}`:            "0=1.5 1=true ",
+		object + `{{range $j.z}}x{{else}}none{{end}}`:                       "none",
 		// Editors of Windows save these forms.
 		"\ufeffa\r\n{{1 -}}\r\nb\r\n":                           "a\n1b\n",
 		"\xff\xfe{\x00{\x001\x00}\x00}\x00\xe9\x00\r\x00\n\x00": "1é\n",
@@ -159,6 +161,8 @@ func TestTemplates(t *testing.T) {
 		object + `{{if 1}}{{$j.z}}{{end}}`:    "null or missing",
 		object + `{{index $j "port"}}`:        "null or missing",
 		object + `{{shellQuote $j.z}}`:        "null or missing",
+		object + `{{printf "%s:80" $j.z}}`:    "null or missing",
+		`{{range key "s/plain"}}{{end}}`:      "range needs a list",
 		`{{key "nul" | shellQuote}}`:          "NUL byte",
 		`{{key "binary" | toJSON}}`:           "invalid UTF-8",
 		`{{env "RENDER_UNSET"}}`:              "RENDER_UNSET is not set",

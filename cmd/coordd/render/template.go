@@ -17,6 +17,9 @@ const maxFileSize = 64 << 20
 // printFunction is the function through which each action of a template prints.
 const printFunction = "_print"
 
+// rangeFunction is the function through which each range gets its operand.
+const rangeFunction = "_range"
+
 // fileTemplate is a parsed template.
 type fileTemplate struct{ parsed *template.Template }
 
@@ -41,7 +44,7 @@ func readTemplate(path string) (*fileTemplate, error) {
 }
 
 // guardActions makes each action in a list print through printFunction. Package template would otherwise write
-// "<no value>" into the file for JSON's null, and for a field that index does not find.
+// "<no value>" into the file for JSON's null, and for a field that index does not find. It also guards each range.
 func guardActions(list *parse.ListNode) {
 	if list == nil {
 		return
@@ -53,18 +56,33 @@ func guardActions(list *parse.ListNode) {
 			branch = n.BranchNode
 		case *parse.RangeNode:
 			branch = n.BranchNode
+			pipeInto(n.Pipe, rangeFunction, n.Pos)
 		case *parse.WithNode:
 			branch = n.BranchNode
 		case *parse.ActionNode:
 			if len(n.Pipe.Decl) == 0 {
-				call := n.Pipe.Cmds[0].Copy().(*parse.CommandNode) // The copy has the line of the action.
-				call.Args = []parse.Node{parse.NewIdentifier(printFunction).SetPos(n.Pos)}
-				n.Pipe.Cmds = append(n.Pipe.Cmds, call)
+				pipeInto(n.Pipe, printFunction, n.Pos)
 			}
 		}
 		guardActions(branch.List)
 		guardActions(branch.ElseList)
 	}
+}
+
+// pipeInto appends a function to a pipeline.
+func pipeInto(pipe *parse.PipeNode, function string, pos parse.Pos) {
+	call := pipe.Cmds[0].Copy().(*parse.CommandNode) // The copy has the line of the action.
+	call.Args = []parse.Node{parse.NewIdentifier(function).SetPos(pos)}
+	pipe.Cmds = append(pipe.Cmds, call)
+}
+
+// iterable returns v, or an error if it is a text. The error of package template would show it, and it may be a secret.
+func iterable(v any) (any, error) {
+	switch v.(type) {
+	case string, pair:
+		return nil, errors.New("range needs a list, but got a single value: use split or parseJSON to get a list")
+	}
+	return v, nil
 }
 
 // present returns v, or an error if there is no value.
