@@ -181,6 +181,7 @@ func TestStaleVariablesAreReported(t *testing.T) {
 		}))
 		s.Report = func(event string, _ error) { reports.Store(event, true) }
 		s.Variables.Prefix = "c/"
+		s.Variables.Export = []string{"B"}
 		s.Restart = true
 		env := &environment{changed: make(chan struct{}, 1)}
 		defer must.Get(s.followVariables(l.Context(), env))(l)()
@@ -196,12 +197,14 @@ func TestStaleVariablesAreReported(t *testing.T) {
 			}
 		}
 
-		want("KV_A=old")
+		want("KV_A=old", `Warning: no key below "c/" sets the exported variable B`)
 		l.cluster.Stop(0)
 		want("KV_A=old", cannotFollow)
 		current.Store(empty)
 		want("KV_A=old", keeping)
 		must.Get(empty.Client().Put(l.Context(), "c/a", "new"))(l)
 		want("KV_A=new")
+		must.Get(empty.Client().Delete(l.Context(), "c/a"))(l)
+		want("KV_A=new", keeping)
 	})
 }

@@ -135,19 +135,23 @@ func (s *Service) followVariables(ctx context.Context, env *environment) (stop f
 	if len(env.latest()) == 0 {
 		s.Report(fmt.Sprintf("Warning: there are no keys below %q", prefix), nil)
 	}
+	for _, name := range s.Variables.Export {
+		if !slices.ContainsFunc(env.latest(), func(variable string) bool { return strings.HasPrefix(variable, name+"=") }) {
+			s.Report(fmt.Sprintf("Warning: no key below %q sets the exported variable %s", prefix, name), nil)
+		}
+	}
 	if !s.Restart {
 		return func() {}, nil
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	replaced := false // the revision has fallen, and the new cluster has had no keys below the prefix yet
 	follow := func(succeeded func()) error {
 		for {
 			err := s.followView(ctx, func(pairs []*kvpb.KeyValue) {
 				succeeded()
-				replaced = replaced && len(pairs) == 0
-				if replaced { // an empty cluster must not restart all instances without their configuration
-					s.Report(keeping, fmt.Errorf("the new cluster has no keys below %q: restore them", prefix))
+				// An empty cluster or a wrong deletion must not restart all instances without their configuration.
+				if len(pairs) == 0 && len(env.latest()) > 0 {
+					s.Report(keeping, fmt.Errorf("there are no keys below %q any more: restore them, or restart the service", prefix))
 				} else if err := update(pairs); err != nil {
 					s.Report(keeping, err)
 				}
@@ -155,7 +159,6 @@ func (s *Service) followVariables(ctx context.Context, env *environment) (stop f
 			if !errors.Is(err, cache.ErrClosed) {
 				return err
 			}
-			replaced = true
 		}
 	}
 	var wg sync.WaitGroup
