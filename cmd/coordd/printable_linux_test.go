@@ -144,7 +144,7 @@ var whileRunning = []nameRow{
 	{fails, "endpoint hashkv --cacert DIR/missing"},
 	{fails, "console --cacert DIR/missing"},
 	{fails, "make-mirror --dest-cacert DIR/missing URL"},
-	{fails, "render --once --prefix KEY --template DIR/missing:DIR/rendered"},
+	{fails, "render --once --prefix KEY/ --template DIR/missing:DIR/rendered"},
 	{shows, "bench put --operations 1 --clients 1 --prefix NAME/bench/"},
 	{fails, "gateway start --credentials DIR/missing"},
 	{fails, "grpc-proxy start --credentials DIR/missing"},

@@ -103,6 +103,9 @@ func (f *renderFlags) complete(cmd *cobra.Command) error {
 	case f.config.Wait < 0 || f.config.RunTimeout <= 0:
 		return cli.Errorf(cli.ExitArguments, "--wait must not be negative, and --run-timeout must be greater than 0")
 	}
+	if err := checkSeparator("--prefix", f.config.Prefix); err != nil {
+		return err
+	}
 	if f.mode != "" {
 		mode, err := strconv.ParseUint(f.mode, 8, 9)
 		if err != nil || mode&0o400 == 0 {
@@ -114,7 +117,7 @@ func (f *renderFlags) complete(cmd *cobra.Command) error {
 		template, rest := cutPath(text)
 		destination, _ := cutPath(rest)
 		if template == "" || destination == "" || destination != rest {
-			return cli.Errorf(cli.ExitArguments, "--template is %q: it must have the form TEMPLATE:FILE; a command belongs into --reload", text)
+			return cli.Errorf(cli.ExitArguments, "--template is %q: it must have the form TEMPLATE:FILE; a command belongs in --reload", text)
 		}
 		f.config.Files = append(f.config.Files, render.File{Template: cli.ReadPath(cmd, template), Destination: cli.ReadPath(cmd, destination)})
 	}

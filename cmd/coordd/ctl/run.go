@@ -38,7 +38,7 @@ inherits the environment of run.
 
 When the variables change, the service is restarted after 1 s plus a random part of --splay, so that its instances
 do not all restart at once. If two keys have the same variable, or a value has a NUL byte or 128 KiB, the service does not
-start. If it is already running, it keeps its variables.
+start. If it is already running, it keeps its variables. It also keeps them if all keys are deleted.
 
 To stop the service, send SIGTERM or SIGINT to run. It deletes the key, waits for --drain, and sends SIGTERM to all
 processes of the service. It kills what still runs after --stop-timeout. With systemd, set KillMode=mixed, or the service
@@ -97,6 +97,15 @@ func newRun(s *settings) *cobra.Command {
 // endsInWord matches a prefix that would also select the keys of a neighbor, as config/web does for config/web2/.
 var endsInWord = regexp.MustCompile(`[\pL\pN]$`)
 
+// checkSeparator returns an error if the prefix in a flag ends in the middle of a name.
+func checkSeparator(flag, prefix string) error {
+	if !endsInWord.MatchString(prefix) {
+		return nil
+	}
+	return cli.Errorf(cli.ExitArguments, "%s %q would also select the keys below %q: end it with a separator, as in %s",
+		flag, prefix, prefix+"2/", keytext.Command(prefix+"/"))
+}
+
 // check returns an error if the flags or the command cannot work, and sets the key and the value.
 func (f *runFlags) check(s *pflag.FlagSet, command []string) error {
 	for _, name := range []string{"register", "check-url", "check-command", "env-prefix"} {
@@ -154,12 +163,11 @@ func (f *runFlags) checkHealth(s *pflag.FlagSet) error {
 }
 
 func (f *runFlags) checkVariables(s *pflag.FlagSet) error {
-	switch prefix := f.Variables.Prefix; {
-	case prefix == "":
+	if f.Variables.Prefix == "" {
 		return cli.RefuseFlags(s, "without --env-prefix", "export", "restart", "splay")
-	case endsInWord.MatchString(prefix):
-		return fmt.Errorf("--env-prefix %q would also select the keys below %q: end it with a separator, as in %s",
-			prefix, prefix+"2/", keytext.Command(prefix+"/"))
+	}
+	if err := checkSeparator("--env-prefix", f.Variables.Prefix); err != nil {
+		return err
 	}
 	for _, name := range f.Variables.Export {
 		if err := service.CheckExport(name); err != nil {

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
@@ -44,7 +45,7 @@ func (s keySet) functions() template.FuncMap {
 	return template.FuncMap{
 		"key":          s.key,
 		"keyOrDefault": s.keyOrDefault,
-		"keyExists":    func(name string) bool { return s.find(name) != nil },
+		"keyExists":    s.keyExists,
 		"list":         s.list,
 		"listOrEmpty":  s.listOrEmpty,
 		"dirs":         s.dirs,
@@ -55,9 +56,13 @@ func (s keySet) functions() template.FuncMap {
 		"trimSpace":    strings.TrimSpace,
 		"split":        func(sep, text string) []string { return strings.Split(text, sep) },
 		"replaceAll":   func(from, to, text string) string { return strings.ReplaceAll(text, from, to) },
-		"printf":       printf,
-		printFunction:  present,
-		rangeFunction:  iterable,
+		"print":        func(args ...any) (string, error) { return fmt.Sprint(args...), allPresent(args) },
+		"println":      func(args ...any) (string, error) { return fmt.Sprintln(args...), allPresent(args) },
+		"printf": func(format string, args ...any) (string, error) {
+			return fmt.Sprintf(format, args...), allPresent(args)
+		},
+		printFunction: present,
+		rangeFunction: iterable,
 	}
 }
 
@@ -66,51 +71,75 @@ func (s keySet) from(key string) []*kvpb.KeyValue {
 	return s.pairs[sort.Search(len(s.pairs), func(i int) bool { return string(s.pairs[i].Key) >= key }):]
 }
 
-// find returns the pair with a name, or nil.
-func (s keySet) find(name string) *kvpb.KeyValue {
-	if rest := s.from(s.prefix + name); len(rest) > 0 && string(rest[0].Key) == s.prefix+name {
-		return rest[0]
+// checkRelative returns an error for a name that repeats the prefix and selects no key. That is how consul-template
+// names keys, and it must not pass for a key that is missing.
+func (s keySet) checkRelative(name string) error {
+	relative, repeats := strings.CutPrefix(name, s.prefix)
+	rest := s.from(s.prefix + name)
+	selects := len(rest) > 0 && strings.HasPrefix(string(rest[0].Key), s.prefix+name)
+	if s.prefix != "" && repeats && !selects {
+		return fmt.Errorf("names are relative to --prefix, so %q would mean %q: write %q", name, s.prefix+name, relative)
 	}
 	return nil
 }
 
-func (s keySet) key(name string) (string, error) {
-	if kv := s.find(name); kv != nil {
-		return string(kv.Value), nil
+// find returns the pair with a name, or nil.
+func (s keySet) find(name string) (*kvpb.KeyValue, error) {
+	if rest := s.from(s.prefix + name); len(rest) > 0 && string(rest[0].Key) == s.prefix+name {
+		return rest[0], nil
 	}
-	return "", fmt.Errorf("the key %q does not exist: put it, or use keyOrDefault", s.prefix+name)
+	return nil, s.checkRelative(name)
 }
 
-func (s keySet) keyOrDefault(name string, fallback any) any {
-	if kv := s.find(name); kv != nil {
-		return string(kv.Value)
+func (s keySet) key(name string) (string, error) {
+	kv, err := s.find(name)
+	if kv == nil {
+		return "", cmp.Or(err, fmt.Errorf("the key %q does not exist: put it, or use keyOrDefault", s.prefix+name))
 	}
-	return fallback
+	return string(kv.Value), nil
+}
+
+func (s keySet) keyOrDefault(name string, fallback any) (any, error) {
+	kv, err := s.find(name)
+	if kv == nil {
+		return fallback, err
+	}
+	return string(kv.Value), nil
+}
+
+func (s keySet) keyExists(name string) (bool, error) {
+	kv, err := s.find(name)
+	return kv != nil, err
 }
 
 // list fails without keys, because a wrong prefix or a new cluster would otherwise empty the file.
 func (s keySet) list(prefix string) ([]pair, error) {
-	if pairs := s.listOrEmpty(prefix); len(pairs) > 0 {
-		return pairs, nil
+	pairs, err := s.listOrEmpty(prefix)
+	if len(pairs) == 0 {
+		return nil, cmp.Or(err, fmt.Errorf("no key has the prefix %q: if the file is valid with an empty list, use listOrEmpty", s.prefix+prefix))
 	}
-	return nil, fmt.Errorf("no key has the prefix %q: if the list may be empty, use listOrEmpty", s.prefix+prefix)
+	return pairs, nil
 }
 
-func (s keySet) listOrEmpty(prefix string) (pairs []pair) {
-	prefix = s.prefix + prefix
-	for _, kv := range s.from(prefix) {
-		name, found := strings.CutPrefix(string(kv.Key), prefix)
+func (s keySet) listOrEmpty(prefix string) (pairs []pair, _ error) {
+	full := s.prefix + prefix
+	for _, kv := range s.from(full) {
+		name, found := strings.CutPrefix(string(kv.Key), full)
 		if !found {
 			break
 		}
-		pairs = append(pairs, pair{name, string(kv.Value), prefix})
+		pairs = append(pairs, pair{name, string(kv.Value), full})
 	}
-	return pairs
+	return pairs, s.checkRelative(prefix)
 }
 
 func (s keySet) dirs(prefix string) ([]string, error) {
+	pairs, err := s.listOrEmpty(prefix)
+	if err != nil {
+		return nil, err
+	}
 	var names []string
-	for _, p := range s.listOrEmpty(prefix) {
+	for _, p := range pairs {
 		if name, _, found := strings.Cut(p.Key, "/"); found {
 			names = append(names, name)
 		}
@@ -183,14 +212,14 @@ func shellQuote(v any) (string, error) {
 	return keytext.SingleQuoted(text), nil
 }
 
-// printf replaces the function of package template, which would write "%!s(<nil>)" for a missing value.
-func printf(format string, args ...any) (string, error) {
-	for _, v := range args {
+// allPresent returns an error if a value is missing, for which the print functions of package template write "<nil>".
+func allPresent(values []any) error {
+	for _, v := range values {
 		if _, err := present(v); err != nil {
-			return "", err
+			return err
 		}
 	}
-	return fmt.Sprintf(format, args...), nil
+	return nil
 }
 
 func env(name string) (string, error) {

@@ -120,7 +120,7 @@ func TestTemplates(t *testing.T) {
 	s := newSite(t, "")
 	s.put("text", `it's {{key "x"}} $(id) <"a">`+"\r\n", "empty", "", "nul", "\x00", "binary", "\xff",
 		"json", "\ufeff"+`{"z":null,"n":1000000,"id":18446744073709551615,"a":[1.5,true]}`,
-		"s/web/2", "b", "s/web/1", "a", "s/web-old/1", "c", "s/plain", "d")
+		"s/web/2", "b", "s/web/1", "a", "s/web-old/1", "c", "s/plain", "d", "app/name", "shop")
 	t.Setenv("RENDER_TEST", " a,b\n")
 	const object = `{{$j := key "json" | parseJSON}}`
 	for template, want := range map[string]string{
@@ -132,6 +132,7 @@ func TestTemplates(t *testing.T) {
 		`{{keyExists "empty"}} {{keyExists "s/web"}}`:         "true false",
 		`{{range list "s/web/"}}{{.Key}}={{.Value}} {{end}}`:  "1=a 2=b ",
 		`{{range listOrEmpty "u"}}x{{else}}none{{end}}`:       "none",
+		`{{key "app/name"}} {{len (list "app/")}}`:            "shop 1",
 		`{{dirs "s/"}}`: "[web web-old]",
 		`{{range list "json"}}{{.JSON.n}}{{end}}`:                           "1000000",
 		object + `{{toJSON $j}}`:                                            `{"a":[1.5,true],"id":18446744073709551615,"n":1000000,"z":null}`,
@@ -162,6 +163,10 @@ func TestTemplates(t *testing.T) {
 		object + `{{index $j "port"}}`:        "null or missing",
 		object + `{{shellQuote $j.z}}`:        "null or missing",
 		object + `{{printf "%s:80" $j.z}}`:    "null or missing",
+		object + `{{print $j.z ":80"}}`:       "null or missing",
+		`{{keyOrDefault "app/text" "x"}}`:     `write "text"`,
+		`{{keyExists "app/text"}}`:            `write "text"`,
+		`{{listOrEmpty "app/s/"}}`:            `write "s/"`,
 		`{{range key "s/plain"}}{{end}}`:      "range needs a list",
 		`{{key "nul" | shellQuote}}`:          "NUL byte",
 		`{{key "binary" | toJSON}}`:           "invalid UTF-8",
