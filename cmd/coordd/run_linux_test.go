@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	osexec "os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -49,6 +50,10 @@ func startRunner(t *testing.T, flags ...string) *runner {
 	r.cmd.Stdout = r.out
 	r.cmd.Stderr = r.out
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	// Under nohup, run would inherit that SIGHUP is ignored. A signal that has a handler gets its default instead.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	must.OK(t, r.cmd.Start())
 	t.Cleanup(func() { _ = r.cmd.Wait() }) // The end of the context has killed it.
 	r.awaitText("child runs")
