@@ -235,7 +235,8 @@ func TestOnlineCommands(t *testing.T) {
 	var visit func(c *cobra.Command, path string)
 	visit = func(c *cobra.Command, path string) {
 		// rejoin looks for its cluster on real peer ports, so tests/archive runs it without a cluster.
-		if _, ok := c.Annotations[onlyFiles]; ok || path == "rejoin" {
+		// run must not end because of an outage.
+		if _, ok := c.Annotations[onlyFiles]; ok || path == "rejoin" || path == "run" {
 			return
 		}
 		if !c.HasSubCommands() && !regexp.MustCompile(`(?m)^(\+ )?`+path+`\b`).MatchString(onlineCommands) {
