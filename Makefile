@@ -97,7 +97,7 @@ endif
 
 # The modules beside the root module, and the packages of make race SHORT=1.
 modules := tests tests/clients tests/kubestorage tools tools/dist
-core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply) ./client
+core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply) ./client ./cluster/founding
 
 # The packages of the module tests/ that have a target of their own. make test LONG=1 runs all others.
 interop := recovery archive commands front inputs interchange monitoring takeover helm bench
