@@ -102,6 +102,9 @@ func (a *memberAdmin) step(ending bool) (more bool) {
 	}
 	size := len(by[belongs]) + len(by[joining]) + len(by[damaged]) + len(by[lost])
 	switch {
+	case a.moving != nil && a.moving.stands() == belongs && a.targetIsStored():
+		// At its old address, the member needs a leader or all voters after a restart, which the other steps may lack.
+		a.move()
 	case len(by[damaged]) > 0: // see member.scrub
 	case len(by[leaving]) > 0:
 		a.remove(by[leaving][0])
@@ -271,7 +274,7 @@ func (a *memberAdmin) move() {
 		a.moving = nil
 		return
 	}
-	if !a.call(func(ctx context.Context, n *server.Node) error {
+	if !a.targetIsStored() && !a.call(func(ctx context.Context, n *server.Node) error {
 		_, err := n.MemberUpdate(ctx, m.id, []string{a.target})
 		return err
 	}) {
@@ -285,6 +288,12 @@ func (a *memberAdmin) move() {
 	a.c.timeline.add(m.name, "moves to %s", a.target)
 	a.c.revive(m)
 	a.c.count(func(s *Stats) { s.Moved++ })
+}
+
+// targetIsStored reports whether a running member lists the target of the move, although the call may have failed.
+func (a *memberAdmin) targetIsStored() bool {
+	isTarget := func(row string) bool { return strings.Contains(row, a.target) }
+	return slices.ContainsFunc(a.c.all(), func(m *member) bool { return slices.ContainsFunc(m.table(), isTarget) })
 }
 
 // isRemovalError reports whether err is the error of a member that was removed.
