@@ -93,7 +93,7 @@ func TestReceiveFindVerify(t *testing.T) {
 		if found != path || !bytes.Equal(read(t, disk, path), data) {
 			t.Fatalf("%d bytes: found %s with other content", size, found)
 		}
-		if _, err := s.Find(wal.Position{testPos.Index, 8}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "term 8") {
+		if _, err := s.Find(wal.Position{Index: testPos.Index, Term: 8}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "term 8") {
 			t.Fatalf("another term: %v", err)
 		}
 	}
@@ -185,7 +185,7 @@ func TestPowerCut(t *testing.T) {
 	fs, plan := simfs.NewMem(), &simfs.Plan{}
 	s := store(t, simfs.WithFaults(fs, plan))
 	r := rand.New(rand.NewPCG(3, 4))
-	newPos := wal.Position{testPos.Index, 9}
+	newPos := wal.Position{Index: testPos.Index, Term: 9}
 	found := map[wal.Position]int{}
 	check := func(disk *simfs.Mem) {
 		s := store(t, disk)
@@ -219,7 +219,7 @@ func TestPurgeAndNames(t *testing.T) {
 	fs := simfs.NewMem()
 	s := store(t, fs)
 	for i := uint64(1); i <= 5; i++ {
-		_, err := receive(t, s, wal.Position{i * 1000, i}, content(10))
+		_, err := receive(t, s, wal.Position{Index: i * 1000, Term: i}, content(10))
 		must.OK(t, err)
 	}
 	foreign, err := fs.Create(testDir + "/notes.txt")
@@ -230,7 +230,7 @@ func TestPurgeAndNames(t *testing.T) {
 	must.OK(t, s.Purge(func(index uint64) bool { return index == 3000 }))
 	must.OK(t, s.Remove(77))
 	for i := uint64(1); i <= 5; i++ {
-		_, err := s.Find(wal.Position{i * 1000, i})
+		_, err := s.Find(wal.Position{Index: i * 1000, Term: i})
 		if kept := i == 1 || i == 3; kept != (err == nil) {
 			t.Errorf("snapshot %d: %v", i*1000, err)
 		}
