@@ -28,6 +28,16 @@ const (
 	ranOnce  = "if !errors.Is(err, concurrency.ErrLost) || runs != 1 {"
 )
 
+// movedTestTools lets the tests of the previous release's examples find our internal tools. Users cannot import those.
+var movedTestTools = []edit{
+	{"examples/cluster/main_test.go", "testlong.Skip(", "testenv.SkipLong("},
+	{"examples/cluster/main_test.go", "test/testlong", "test/testenv"},
+	{"examples/jobs/main_test.go", "testlong.Skip(", "testenv.SkipLong("},
+	{"examples/jobs/main_test.go", "test/testlong", "test/testenv"},
+	{"examples/store/main_test.go", "testlong.Skip(", "testenv.SkipLong("},
+	{"examples/store/main_test.go", "test/testlong", "test/testenv"},
+}
+
 // breaks lists all intended breaks since the previous release.
 var breaks = []intendedBreak{
 	{
@@ -105,6 +115,10 @@ var breaks = []intendedBreak{
 		}},
 	},
 	{step: "A cluster no longer begins empty"},
+	{step: "With `--initial-cluster` and `--backup-dir`"},
+	{step: "A member without data does not join"},
+	{step: "A rebuild takes the number of voters"},
+	{step: "In Python, `on_change` gets"},
 	{step: "`snapshot restore`, `--force-new-cluster` and an `import`"},
 	{step: "Files that etcd or release 0.1 wrote"},
 	{step: "`rebuild` no longer chooses a snapshot"},

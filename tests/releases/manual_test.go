@@ -53,15 +53,17 @@ func withPreviousManual(t *testing.T) (dir string, examples []string) {
 
 // upgrade applies the upgrade steps of the intended breaks to the files in a directory.
 func upgrade(t *testing.T, dir string) {
+	edits := slices.Clone(movedTestTools)
 	for _, b := range breaks {
-		for _, e := range b.edits {
-			file := filepath.Join(dir, e.file)
-			text := string(must.Get(os.ReadFile(file))(t))
-			if !strings.Contains(text, e.old) {
-				t.Fatalf("%s of release %s lacks %q", e.file, previous.number, e.old)
-			}
-			must.OK(t, os.WriteFile(file, []byte(strings.ReplaceAll(text, e.old, e.new)), 0o644))
+		edits = append(edits, b.edits...)
+	}
+	for _, e := range edits {
+		file := filepath.Join(dir, e.file)
+		text := string(must.Get(os.ReadFile(file))(t))
+		if !strings.Contains(text, e.old) {
+			t.Fatalf("%s of release %s lacks %q", e.file, previous.number, e.old)
 		}
+		must.OK(t, os.WriteFile(file, []byte(strings.ReplaceAll(text, e.old, e.new)), 0o644))
 	}
 }
 
