@@ -3,4 +3,7 @@
 // They run only with -bench:
 //
 //	go test ./sites -run '^$' -bench . -benchtime 1x -timeout 0
+//
+// A replica gets a low priority and keeps its files in memory, as if it had its own machine. The TTLs of BenchmarkExpiry
+// end within one second, which counts as time for the expiries, so its ratio is a lower bound.
 package sites

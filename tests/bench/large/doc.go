@@ -1,5 +1,5 @@
 // Package large has a benchmark that maintains a cluster with much data under load. It needs Linux.
-// docs/benchmarks.md describes the method.
+// It compacts, defragments, backs up and replaces members.
 //
 //	go test ./bench/large -bench Maintenance -benchtime 1x -mb 8000
 //
@@ -7,8 +7,8 @@
 //
 //	go test ./bench/large -bench Rebuild -benchtime 1x -mb 2000 -value 10000
 //
-// The data is in the system's temporary directory, which TMPDIR sets. An interrupted run leaves it
-// there.
+// The data is in the system's temporary directory, which TMPDIR sets. It needs five times the space
+// of -mb, and an interrupted run leaves it there.
 //
 // # Terms
 //
