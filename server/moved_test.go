@@ -2,14 +2,17 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/internal/test/testenv"
 )
 
 // outdatedClone returns a stopped cluster with a clone of m3. Only m1 and m3 have the key "paid".
@@ -226,4 +229,33 @@ func TestUpdateOfRunningMemberNeedsNoThirdVoter(t *testing.T) {
 			t.Error("the follower has lost its seat")
 		}
 	})
+}
+
+// Each member returns at the address of the next one, and one of them returns late. So the questions for one stored
+// address go to its member's connection, and another stored address is the asker's own.
+func TestRotatedAddressesWithALateMember(t *testing.T) {
+	testenv.SkipLong(t)
+	t.Parallel()
+	for late := range 3 {
+		t.Run(fmt.Sprint(late), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3).run()
+				c.write(0, "k")
+				c.stopAll()
+				urls := slices.Concat(c.cfgs[0].PeerURLs, c.cfgs[1].PeerURLs, c.cfgs[2].PeerURLs)
+				for i := range c.cfgs {
+					c.cfgs[i].PeerURLs = []string{urls[(i+1)%3]}
+					c.cfgs[i].Join = urls
+				}
+				c.start((late + 1) % 3)
+				c.start((late + 2) % 3)
+				time.Sleep(5 * time.Second)
+				c.start(late)
+				for i := range c.cfgs {
+					c.has(i, "k")
+					c.listedAt(i)
+				}
+			})
+		})
+	}
 }

@@ -14,7 +14,7 @@ import (
 
 // Address is where a question goes.
 type Address struct {
-	URL    string
+	URL    string // or "" for the connection to Member
 	Dial   string // host:port to connect to instead of that of URL, or ""
 	Name   string // URL with the host of Dial
 	Member uint64 // the member that our data have at this address, or 0
@@ -78,7 +78,22 @@ func (det *Detector) questions(self *peerInfo, configured []Address) []question 
 	maps.DeleteFunc(all, func(url string, q question) bool {
 		return BelongsToSource(self, url) || BelongsToSource(self, q.to.URL)
 	})
-	return slices.Collect(maps.Values(all))
+	questions := slices.Collect(maps.Values(all))
+	if det.admitted && !det.Seated() {
+		questions = append(questions, displaced(self)...)
+	}
+	return questions
+}
+
+// displaced returns a question for each other member whose stored address this one has taken. Only its connection
+// reaches such a member, and a mark may need its answer.
+func displaced(self *peerInfo) (questions []question) {
+	for _, m := range self.Members {
+		if m.ID != self.MemberId && overlap(m.PeerURLs, self.PeerUrls) {
+			questions = append(questions, question{Address{Member: m.ID}, answer{URL: m.PeerURLs[0], Known: true}})
+		}
+	}
+	return questions
 }
 
 // round asks all addresses at the same time, and returns the answers sorted by address. A member that has just
