@@ -30,6 +30,7 @@ var (
 	atOnce    = flag.Int("sim.parallel", runtime.GOMAXPROCS(0), "number of seeds that run at once, each in a process of its own")
 	limit     = flag.Duration("sim.limit", 5*time.Minute, "real time limit for one seed, including the work after a failure")
 	drillOnly = flag.Bool("sim.drill", false, "run only the drills of each seed")
+	noDrills  = flag.Bool("sim.nodrills", false, "leave out the drills, which take most of a seed's time")
 	onlyDrill = flag.String("sim.only", "", "pattern for the names of the drills to run, such as innocent|careless; implies -sim.drill")
 	inFolder  = flag.String("sim.in", "", "directory for files; runs only the first seed, in this process, and writes its result to the directory")
 	spoil     = flag.String("sim.spoil", "", "misbehaviour for the tests of series, with -sim.in: break, die or hang")
@@ -64,7 +65,7 @@ func TestSeeds(t *testing.T) {
 	ctx, release := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	defer release()
 	s := &series{first: *firstSeed, count: *seeds, budget: *budget, goOn: *goOn, atOnce: *atOnce, limit: *limit, process: process, out: t.Output()}
-	s.partial = *onlyDrill != ""
+	s.partial = *onlyDrill != "" || *noDrills
 	if s.first == 0 {
 		s.first = uint64(time.Now().UnixMilli())
 	}
@@ -80,7 +81,8 @@ func process(seed uint64, dir string) *exec.Cmd {
 	arg := func(name string, value any) string { return fmt.Sprintf("-%s=%v", name, value) }
 	cmd := exec.Command(os.Args[0], arg("test.run", "^TestSeeds$"), arg("test.v", true), arg("test.timeout", *limit),
 		arg("sim.seed", seed), arg("sim.length", *length), arg("sim.members", *size), arg("sim.shrink", *shrinks),
-		arg("sim.limit", *limit), arg("sim.drill", *drillOnly), arg("sim.only", *onlyDrill), arg("sim.in", dir))
+		arg("sim.limit", *limit), arg("sim.drill", *drillOnly), arg("sim.only", *onlyDrill),
+		arg("sim.nodrills", *noDrills), arg("sim.in", dir))
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	return cmd
 }
@@ -116,6 +118,9 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 // runDrills returns the result of the first drill that fails, or of the last one, with the counts of all.
 func runDrills(t *testing.T, seed uint64, dir string) *Result {
 	r := &Result{}
+	if *noDrills {
+		return r
+	}
 	if *spoil != "" { // a short time limit must end runSeed, also on a busy machine
 		return r
 	}

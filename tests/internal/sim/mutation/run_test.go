@@ -75,14 +75,13 @@ func quickSeeds(pkg string) int {
 	return 2
 }
 
-// catch runs the first seeds, the tests of the mutated package and the other seeds in dir, until one of them fails. It
-// runs seeds only if that package is simulated. undo removes the bug.
+// catch runs the first seeds without drills, the tests of the mutated package and all seeds in dir, until one of them
+// fails. It runs seeds only if that package is simulated. undo removes the bug.
 func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) row {
-	pkg, s, first := path.Dir(m.File), m.suite(), 1
+	pkg, s := path.Dir(m.File), m.suite()
 	caught, r := false, row{saw: "does not contain the package"}
 	if simulated && s == simulation {
-		caught, r = s.run(dir, 1, min(*seeds, quickSeeds(pkg)))
-		first += quickSeeds(pkg)
+		caught, r = s.run(dir, 1, min(*seeds, quickSeeds(pkg)), "-sim.nodrills")
 	}
 	if drill := m.ownDrill(); s == drills && drill != "" {
 		caught, r = s.run(dir, 1, *seeds, "-sim.only", drill)
@@ -101,7 +100,7 @@ func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) r
 		}
 	}
 	if !caught && (simulated || s == whole) {
-		caught, r = s.run(dir, first, max(1, *seeds-first+1))
+		caught, r = s.run(dir, 1, *seeds)
 	}
 	if !caught {
 		t.Errorf("not caught: %s", r.saw)
