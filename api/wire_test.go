@@ -26,6 +26,7 @@ var additions = []string{
 	"coordd.rpc.LeaseTimeToLiveRequest 100 with_name bool single",
 	"coordd.rpc.LeaseTimeToLiveResponse 100 name string single",
 	"coordd.rpc.WatchCreateRequest 100 expired bool single",
+	"coordd.rpc.WatchCreateRequest 101 tail int64 single",
 	"coordd.kv.Event 100 expired bool single",
 	"coordd.lease.Lease 100 name string single",
 	"coordd.lease.Lease 101 implicit bool single",

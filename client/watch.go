@@ -24,6 +24,7 @@ type watchConfig struct {
 	leader   bool
 	own      bool
 	buffer   int64
+	tail     int64
 }
 
 // watchOption is an option for Watch only.
@@ -56,6 +57,10 @@ func WithoutLeader() WatchOption { return watchOption(func(c *watchConfig) { c.l
 // it has sent all old events to all watches of the stream, so other watches could delay the
 // response.
 func WithOwnStream() WatchOption { return watchOption(func(c *watchConfig) { c.own = true }) }
+
+// WithTail allows the server to omit all events of a revision except the last n. It is for programs that show only the
+// newest changes, because one deletion can have millions of events. The server may still send more, as etcd does.
+func WithTail(n int64) WatchOption { return watchOption(func(c *watchConfig) { c.tail = n }) }
 
 // WithBufferBytes overrides WithWatchBufferBytes for one watcher.
 func WithBufferBytes(n int64) WatchOption {
@@ -267,6 +272,7 @@ func (w *Watcher) request(id int64) *rpcpb.WatchRequest {
 		StartRevision: w.next,
 		Filters:       w.cfg.filters,
 		PrevKv:        w.cfg.prevKV,
+		Tail:          w.cfg.tail,
 		// Without progress notifications, next of a watch without events would stay behind, and
 		// could be compacted.
 		ProgressNotify: true,

@@ -196,7 +196,10 @@ type WatchCreateRequest struct {
 	// have fragment set.
 	Fragment bool `protobuf:"varint,8,opt,name=fragment,proto3" json:"fragment,omitempty"`
 	// expired asks for the field expired of events. This is an addition of coordd.
-	Expired       bool `protobuf:"varint,100,opt,name=expired,proto3" json:"expired,omitempty"`
+	Expired bool `protobuf:"varint,100,opt,name=expired,proto3" json:"expired,omitempty"`
+	// tail, if positive, allows the server to omit all events of a revision except the last tail ones.
+	// The server may still send more. This is an addition of coordd.
+	Tail          int64 `protobuf:"varint,101,opt,name=tail,proto3" json:"tail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +295,13 @@ func (x *WatchCreateRequest) GetExpired() bool {
 		return x.Expired
 	}
 	return false
+}
+
+func (x *WatchCreateRequest) GetTail() int64 {
+	if x != nil {
+		return x.Tail
+	}
+	return 0
 }
 
 // WatchCancelRequest cancels a watch.
@@ -497,7 +507,7 @@ const file_coordd_rpc_watch_proto_rawDesc = "" +
 	"\x0ecreate_request\x18\x01 \x01(\v2\x1e.coordd.rpc.WatchCreateRequestH\x00R\rcreateRequest\x12G\n" +
 	"\x0ecancel_request\x18\x02 \x01(\v2\x1e.coordd.rpc.WatchCancelRequestH\x00R\rcancelRequest\x12M\n" +
 	"\x10progress_request\x18\x03 \x01(\v2 .coordd.rpc.WatchProgressRequestH\x00R\x0fprogressRequestB\x0f\n" +
-	"\rrequest_union\"\xe9\x02\n" +
+	"\rrequest_union\"\xfd\x02\n" +
 	"\x12WatchCreateRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1b\n" +
 	"\trange_end\x18\x02 \x01(\fR\brangeEnd\x12%\n" +
@@ -507,7 +517,8 @@ const file_coordd_rpc_watch_proto_rawDesc = "" +
 	"\aprev_kv\x18\x06 \x01(\bR\x06prevKv\x12\x19\n" +
 	"\bwatch_id\x18\a \x01(\x03R\awatchId\x12\x1a\n" +
 	"\bfragment\x18\b \x01(\bR\bfragment\x12\x18\n" +
-	"\aexpired\x18d \x01(\bR\aexpired\"%\n" +
+	"\aexpired\x18d \x01(\bR\aexpired\x12\x12\n" +
+	"\x04tail\x18e \x01(\x03R\x04tail\"%\n" +
 	"\n" +
 	"FilterType\x12\t\n" +
 	"\x05NOPUT\x10\x00\x12\f\n" +
