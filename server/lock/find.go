@@ -1,7 +1,6 @@
 package lock
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -9,17 +8,17 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 )
 
-// A response of Find ends after maxFound names, or when the names have maxFoundBytes.
-const (
-	maxFound      = 1000
-	maxFoundBytes = 1 << 20
-)
+// maxFoundBytes is the encoded size of the names at which a response of Find ends. Each call visits all leased keys, so
+// small responses would make a long listing quadratic.
+const maxFoundBytes = 1 << 20
 
 // ownerPrefixes yields the prefix of the queue, which is its name and a slash, for each owner key in
 // leased. There is no list of queues, so this is how they are found.
@@ -67,12 +66,12 @@ func (s *Service) Find(
 	}
 	found, size := &coorddpb.FoundLocks{More: int64(len(suffixes))}, 0
 	for _, suffix := range slices.Sorted(maps.Keys(suffixes)) {
-		if int64(len(found.Suffixes)) == min(cmp.Or(r.GetLimit(), maxFound), maxFound) || size >= maxFoundBytes {
+		if r.GetLimit() > 0 && int64(len(found.Suffixes)) == r.GetLimit() || size >= maxFoundBytes {
 			break
 		}
 		found.Suffixes = append(found.Suffixes, []byte(suffix))
 		found.More--
-		size += len(suffix)
+		size += 1 + protowire.SizeBytes(len(suffix))
 	}
 	// The keys may be newer than the caller's loss of the permission.
 	if err := s.store.MayRead(ctx, count.Key, count.RangeEnd); err != nil {
