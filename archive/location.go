@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 )
 
@@ -37,14 +37,14 @@ func (l Location) String() string {
 }
 
 var (
-	hasScheme  = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]+:`) // but no drive
-	plainWord  = regexp.MustCompile(`^[a-z_-]{1,12}$`)         // and so no key
-	bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]+$`)
+	hasScheme  = lazy.Regexp(`^[A-Za-z][A-Za-z0-9+]+:`) // but no drive
+	plainWord  = lazy.Regexp(`^[a-z_-]{1,12}$`)         // and so no key
+	bucketName = lazy.Regexp(`^[A-Za-z0-9][\w.-]+$`)
 )
 
 // IsPath reports whether [ParseLocation] takes a text as a path, and not as a URL.
 func IsPath(text string) bool {
-	return text != "" && !hasScheme.MatchString(text) && !strings.Contains(text, "://") && !strings.HasPrefix(text, "s3//")
+	return text != "" && !hasScheme().MatchString(text) && !strings.Contains(text, "://") && !strings.HasPrefix(text, "s3//")
 }
 
 // ParseLocation reads a path, or a URL with the scheme file or s3. The text may contain a secret by mistake, so no
@@ -64,7 +64,7 @@ func ParseLocation(text string) (Location, error) {
 		return Location{Dir: filepath.Clean(filepath.FromSlash(u.Path))}, nil
 	case strings.Contains(text, "@"):
 		return Location{}, errors.New("the URL must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead")
-	case err != nil || u.Scheme != "s3" || !bucketName.MatchString(u.Host) || u.Fragment != "":
+	case err != nil || u.Scheme != "s3" || !bucketName().MatchString(u.Host) || u.Fragment != "":
 		return Location{}, errors.New("the URL has an unknown form: " + forms)
 	}
 	l := Location{Bucket: u.Host}
@@ -94,7 +94,7 @@ func (l *Location) setParameters(query string) error {
 	values, err := url.ParseQuery(query)
 	for name, list := range values {
 		if fields[name] == nil || len(list) > 1 || list[0] == "" || strings.Contains(list[0], "?") {
-			if err = errors.ErrUnsupported; fields[name] == nil && plainWord.MatchString(name) {
+			if err = errors.ErrUnsupported; fields[name] == nil && plainWord().MatchString(name) {
 				return fmt.Errorf("the parameter %s is unknown: %s", name, parameters)
 			}
 			break

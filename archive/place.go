@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // ProbePrefix begins the names of objects with which members try a store.
@@ -13,9 +14,9 @@ const ProbePrefix = "probe-"
 
 var (
 	// harmless matches what members, file systems and file managers put into a place that is otherwise empty.
-	harmless = regexp.MustCompile(`^(|` + ProbePrefix + `.*|\.parts|lost\+found|\.snapshots?|\.zfs|#recycle|@eaDir|\.DS_Store|\.(git)?keep)/?$`)
+	harmless = lazy.Regexp(`^(|` + ProbePrefix + `.*|\.parts|lost\+found|\.snapshots?|\.zfs|#recycle|@eaDir|\.DS_Store|\.(git)?keep)/?$`)
 	// objectLike matches the name of a snapshot or a log, also within the temporary name that a copy gives it.
-	objectLike = regexp.MustCompile(`^([0-9a-f]{16})/.*?(\d{20})-[0-9a-f]{8}-`)
+	objectLike = lazy.Regexp(`^([0-9a-f]{16})/.*?(\d{20})-[0-9a-f]{8}-`)
 )
 
 // Clusters returns the clusters that have backups, as in [Catalog.Clusters]. A directory that does not exist has none,
@@ -46,7 +47,7 @@ func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
 	foreign, furthest := "", map[uint64]claim{} // by origin
 	watched := *a
 	watched.Store = observed{a.Store, new(int), func(o Object) {
-		if foreign == "" && !harmless.MatchString(o.Name) {
+		if foreign == "" && !harmless().MatchString(o.Name) {
 			foreign = o.Name
 		}
 		if at := claimed(o.Name); at.Index > furthest[at.Origin].index {
@@ -96,7 +97,7 @@ func claimed(name string) (at Position) {
 	if l, ok := parseLog(Object{Name: name}); ok {
 		return Position{Origin: l.To.Origin, Index: l.To.Index}
 	}
-	if parts := objectLike.FindStringSubmatch(name); parts != nil {
+	if parts := objectLike().FindStringSubmatch(name); parts != nil {
 		at.Origin, _ = strconv.ParseUint(parts[1], 16, 64) // the pattern has checked it
 		at.Index, _ = strconv.ParseUint(parts[2], 10, 64)  // or the largest number
 	}

@@ -7,10 +7,10 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 
 	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/pkg/advice"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -60,14 +60,14 @@ func (d Dir) CheckPair() error {
 }
 
 // pairText matches the content of a sound file layout.Pair.
-var pairText = regexp.MustCompile(`^[A-Z2-7]{26,}\n$`)
+var pairText = lazy.Regexp(`^[A-Z2-7]{26,}\n$`)
 
 // noPair stands for the content of a file layout.Pair that does not exist.
 const noPair = "none"
 
 // harmed reports whether text is what a disk has made of sound. Two random texts differ in almost all places.
 func harmed(text, sound string) bool {
-	if text == sound || text == noPair || !pairText.MatchString(sound) {
+	if text == sound || text == noPair || !pairText().MatchString(sound) {
 		return false
 	}
 	differences := 0
@@ -76,7 +76,7 @@ func harmed(text, sound string) bool {
 			differences++
 		}
 	}
-	return differences == 1 || !pairText.MatchString(text)
+	return differences == 1 || !pairText().MatchString(text)
 }
 
 // MendPair repairs a damaged mark of [Dir.Pair] from the other one. The caller has the lock, and has opened the

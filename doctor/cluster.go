@@ -3,11 +3,11 @@ package doctor
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // stuckAfter is the time for which something must last before it counts as stuck.
@@ -235,11 +235,11 @@ func (m *member) within(age time.Duration) []*coorddpb.Sample {
 func (m *member) since(unixMs int64) time.Duration { return millis(m.Report.GetUnixMs() - unixMs) }
 
 // plainName matches the names that no command takes for a flag or an id.
-var plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]*$`)
+var plainName = lazy.Regexp(`^[A-Za-z][A-Za-z0-9_.-]*$`)
 
 // argument returns how a command names m.
 func (m *member) argument() string {
-	if plainName.MatchString(m.name) {
+	if plainName().MatchString(m.name) {
 		return m.name
 	}
 	return hex(m.id)

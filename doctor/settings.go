@@ -2,12 +2,12 @@ package doctor
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // reportedRefusals is the number of limited clients at which a member ends its list.
@@ -54,11 +54,11 @@ func (e *exam) forcedStarts() {
 }
 
 // unsupportedRelease matches the releases that cannot run beside this one.
-var unsupportedRelease = regexp.MustCompile(`^0\.[0-8]\.`)
+var unsupportedRelease = lazy.Regexp(`^0\.[0-8]\.`)
 
 // releases reports an upgrade that is incomplete, or that must go through another release first.
 func (e *exam) releases() {
-	if old := e.those(func(m *member) bool { return unsupportedRelease.MatchString(m.Report.GetRelease()) }); len(old) > 0 {
+	if old := e.those(func(m *member) bool { return unsupportedRelease().MatchString(m.Report.GetRelease()) }); len(old) > 0 {
 		e.add("mixed-releases", Advice,
 			fmt.Sprintf("%s %s a release before 0.9.0. %s has %s.",
 				names(old), verb(old, "runs", "run"), old[0].name, old[0].Report.Release),

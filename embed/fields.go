@@ -3,13 +3,14 @@ package embed
 import (
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // flagInText matches a flag in an error.
-var flagInText = regexp.MustCompile(`--[a-z][a-z0-9-]*[a-z0-9]`)
+var flagInText = lazy.Regexp(`--[a-z][a-z0-9-]*[a-z0-9]`)
 
 // withFields adds the fields of the flags that err names.
 func (c *Config) withFields(err error) error {
@@ -31,7 +32,7 @@ func (c *Config) inGo(message string) string {
 		byFlag["--"+s.flag] = names[s.value.field]
 	}
 	var fields []string
-	for _, flag := range flagInText.FindAllString(message, -1) {
+	for _, flag := range flagInText().FindAllString(message, -1) {
 		if name := byFlag[flag]; name != "" && !slices.Contains(fields, name) {
 			fields = append(fields, name)
 		}

@@ -21,6 +21,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 	"github.com/coordd/coordd/pkg/userfile"
 )
@@ -137,14 +138,14 @@ func (l *loader) decode(data []byte) error {
 }
 
 // beginsWithVariable matches a text whose first line, apart from comments, sets an environment variable.
-var beginsWithVariable = regexp.MustCompile(`^(\s*#.*\n)*\s*(export +)?[A-Z][A-Z0-9_]*=`)
+var beginsWithVariable = lazy.Regexp(`^(\s*#.*\n)*\s*(export +)?[A-Z][A-Z0-9_]*=`)
 
 // checkKindOfFile returns an error if a file that could not be decoded is not meant to be YAML.
 func checkKindOfFile(data []byte) error {
 	switch {
 	case bytes.IndexByte(data, 0) >= 0:
 		return errors.New("it is a binary file: set --config-file to a YAML file in UTF-8")
-	case beginsWithVariable.Match(data):
+	case beginsWithVariable().Match(data):
 		return errors.New("it looks like a file of environment variables, not YAML: instead of --config-file, " +
 			"load it into the member's environment, as with EnvironmentFile= of systemd; " +
 			"commands such as `coordd rebuild` take it with --env-file")
@@ -153,12 +154,12 @@ func checkKindOfFile(data []byte) error {
 }
 
 // passwordAsAlias matches a password that begins with an asterisk, and has no quotes.
-var passwordAsAlias = regexp.MustCompile(`(?m)^[^#\n]*password: +\*([\w-]+)`)
+var passwordAsAlias = lazy.Regexp(`(?m)^[^#\n]*password: +\*([\w-]+)`)
 
 // withSyntaxAdvice adds the likely cause to an error of the YAML parser.
 func withSyntaxAdvice(err error, data []byte) error {
 	// The parser would repeat such a password as an unknown anchor.
-	if m := passwordAsAlias.FindSubmatch(data); m != nil && !bytes.Contains(data, append([]byte("&"), m[1]...)) {
+	if m := passwordAsAlias().FindSubmatch(data); m != nil && !bytes.Contains(data, append([]byte("&"), m[1]...)) {
 		return passwordNotText("password")
 	}
 	for _, c := range []struct{ pattern, advice string }{
@@ -263,7 +264,7 @@ func (l *loader) checkRepeated(prefix string, block yamlv2.MapSlice) {
 
 // drop adds the remark for a key that the decoder drops. lost reports whether a setting is lost with it.
 func (l *loader) drop(key, problem string, lost bool) {
-	if lost || aboutTLS.MatchString(key) {
+	if lost || aboutTLS().MatchString(key) {
 		l.remarks.add(refuse("--"+configFile, "%s %s", key, problem))
 	} else {
 		l.remarks.add(warn("--"+configFile, key+" "+problem, zap.String("config-file", l.file)))

@@ -3,16 +3,17 @@ package embed
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // metricsPrefix matches the valid values of Config.GRPCMetricsPrefix.
-var metricsPrefix = regexp.MustCompile(`^([a-zA-Z_][a-zA-Z0-9_]*)?$`)
+var metricsPrefix = lazy.Regexp(`^([a-zA-Z_][a-zA-Z0-9_]*)?$`)
 
 // defaultMetrics sets Registerer and Gatherer if they are nil.
 func (c *Config) defaultMetrics() error {

@@ -4,10 +4,10 @@ package embed
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/secret"
 )
 
@@ -27,7 +27,7 @@ func shownValue(flag, text string) string {
 
 // flagArgument matches the name of a flag, and the sign before its value if the argument has one. A space is a mistake
 // that is common in lists of arguments in YAML.
-var flagArgument = regexp.MustCompile(`^--?([\w.-]+)([=\s]|$)`)
+var flagArgument = lazy.Regexp(`^--?([\w.-]+)([=\s]|$)`)
 
 // shownArgs returns a command line as a log may have it. All words up to the next flag count as a value, because a
 // shell splits a password with spaces.
@@ -35,7 +35,7 @@ func shownArgs(args []string) []string {
 	shown := make([]string, len(args))
 	flag, awaitsPassword := "", false
 	for i, arg := range args {
-		m := flagArgument.FindStringSubmatch(arg)
+		m := flagArgument().FindStringSubmatch(arg)
 		if m == nil || awaitsPassword {
 			shown[i] = shownValue(flag, arg)
 			awaitsPassword = false

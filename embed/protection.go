@@ -5,10 +5,10 @@ package embed
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 )
 
@@ -24,7 +24,7 @@ var protections = []string{
 }
 
 // scriptFile matches the names that scripts around etcd have for their own files, and that resemble client-crl-file.
-var scriptFile = regexp.MustCompile(`^client-?(ca|cer|crt|csr)-?file$`)
+var scriptFile = lazy.Regexp(`^client-?(ca|cer|crt|csr)-?file$`)
 
 // checkIgnoredProtection refuses an ignored flag or variable that asks for a protection which the member lacks.
 func (l *loader) checkIgnoredProtection() remarks {
@@ -45,7 +45,7 @@ func (l *loader) checkIgnoredProtection() remarks {
 // protectionIn returns the protective setting that an input names, perhaps with a typing error, or nil.
 func (l *loader) protectionIn(u unusedInput) *setting {
 	name := strings.ToLower(strings.ReplaceAll(u.bareName(), "_", "-"))
-	isOwnName := byFlag(l.all, name) != nil || scriptFile.MatchString(name)
+	isOwnName := byFlag(l.all, name) != nil || scriptFile().MatchString(name)
 	for _, flag := range protections {
 		if name == flag || !isOwnName && spelling.Resembles(name, flag) {
 			return byFlag(l.all, flag)

@@ -7,11 +7,11 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/cluster/ownaddr"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/secret"
 )
 
@@ -101,11 +101,11 @@ func (c *Config) fillJoined() {
 	}
 }
 
-var secretFileName = regexp.MustCompile(`(?i)(^|\.)secrets?.?file$`)
+var secretFileName = lazy.Regexp(`(?i)(^|\.)secrets?.?file$`)
 
 // namesSecret reports whether the input is meant for --secret-file, or contains a secret.
 func (u unusedInput) namesSecret() bool {
-	return secretFileName.MatchString(u.bareName()) || secret.CheckPath(u.text) != nil
+	return secretFileName().MatchString(u.bareName()) || secret.CheckPath(u.text) != nil
 }
 
 // secureDefaults replaces the default URLs of the command if it has a secret.

@@ -7,17 +7,17 @@ package embed
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 )
 
 // aboutTLS matches keys that concern TLS, even if they are misspelled.
-var aboutTLS = regexp.MustCompile(`(^|[^a-z])(cert|tls|crl|cipher)|(client|peer).?(cert|transport)|transport.?sec|(ca|key).?file|trusted.?ca|allowed.?(cn|host)`)
+var aboutTLS = lazy.Regexp(`(^|[^a-z])(cert|tls|crl|cipher)|(client|peer).?(cert|transport)|transport.?sec|(ca|key).?file|trusted.?ca|allowed.?(cn|host)`)
 
 // ignore returns a warning or a refusal for an unknown key. All known keys must have been applied.
 func (l *loader) ignore(key string, data any) (all remarks) {
@@ -28,7 +28,7 @@ func (l *loader) ignore(key string, data any) (all remarks) {
 		return all
 	}
 	s := l.intended(key)
-	if aboutTLS.MatchString(key) && !isOff(data) {
+	if aboutTLS().MatchString(key) && !isOff(data) {
 		const problem = "is unknown, and ignoring a TLS setting would not be safe"
 		switch {
 		case s == nil || s.key == "":
@@ -48,11 +48,11 @@ func (l *loader) ignore(key string, data any) (all remarks) {
 }
 
 // decoration matches what a key in lower case may have beside the name: the prefix of a variable, and punctuation.
-var decoration = regexp.MustCompile(`^(etcd|coordd)[-_]|[^a-z0-9]`)
+var decoration = lazy.Regexp(`^(etcd|coordd)[-_]|[^a-z0-9]`)
 
 // sameName reports whether a key is a name, apart from its decoration.
 func sameName(key, name string) bool {
-	return name != "" && decoration.ReplaceAllString(key, "") == decoration.ReplaceAllString(name, "")
+	return name != "" && decoration().ReplaceAllString(key, "") == decoration().ReplaceAllString(name, "")
 }
 
 // intended returns the setting that an unknown key probably means, or nil.
@@ -69,7 +69,7 @@ func (l *loader) intended(key string) *setting {
 			return s
 		}
 	}
-	if aboutTLS.MatchString(key) { // a guess could confuse clients and peers
+	if aboutTLS().MatchString(key) { // a guess could confuse clients and peers
 		return nil
 	}
 	return cmp.Or(

@@ -4,10 +4,10 @@ package embed
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 )
 
@@ -15,13 +15,13 @@ const recipientsFlag = "backup-recipients"
 
 var (
 	// ageKey matches a public or secret key of age that is no part of a path.
-	ageKey = regexp.MustCompile(`(?i)(?:^|[^/\w-])((?:age1|age-secret-key-)[a-z0-9-]{50,})`)
+	ageKey = lazy.Regexp(`(?i)(?:^|[^/\w-])((?:age1|age-secret-key-)[a-z0-9-]{50,})`)
 	// aboutEncryption matches other names than recipientsFlag that ask for an encrypted archive.
-	aboutEncryption = regexp.MustCompile(`(?i)^((backup|archive).*(crypt|pub(lic)?.?key)|((backup|archive)s?.?)?(age.?)?(recipient|encrypt(ion|ed)?$))`)
+	aboutEncryption = lazy.Regexp(`(?i)^((backup|archive).*(crypt|pub(lic)?.?key)|((backup|archive)s?.?)?(age.?)?(recipient|encrypt(ion|ed)?$))`)
 	// serviceVariable matches the variables that Kubernetes sets for each service.
-	serviceVariable = regexp.MustCompile(`_(SERVICE_HOST$|PORT(_|$))`)
+	serviceVariable = lazy.Regexp(`_(SERVICE_HOST$|PORT(_|$))`)
 	// turnedOff matches the values that decline a feature.
-	turnedOff = regexp.MustCompile(`(?i)^(0|false|no|off|none|disabled)$`)
+	turnedOff = lazy.Regexp(`(?i)^(0|false|no|off|none|disabled)$`)
 )
 
 // unusedInput is a flag, variable or key of the file whose value Load has not used.
@@ -98,14 +98,14 @@ func (u unusedInput) bareName() string {
 // asksForEncryption reports whether the name or the value concerns the encryption of the archive.
 func (u unusedInput) asksForEncryption() bool {
 	switch {
-	case ageKey.MatchString(u.text), spelling.Resembles(u.bareName(), recipientsFlag):
+	case ageKey().MatchString(u.text), spelling.Resembles(u.bareName(), recipientsFlag):
 		return true
-	case turnedOff.MatchString(u.text), serviceVariable.MatchString(u.name):
+	case turnedOff().MatchString(u.text), serviceVariable().MatchString(u.name):
 		return false
 	case strings.HasPrefix(u.name, "ETCD_"): // scripts around etcd encrypt their own backups
 		return strings.HasPrefix(u.name, "ETCD_BACKUP_RECIPIENT")
 	}
-	return aboutEncryption.MatchString(u.bareName())
+	return aboutEncryption().MatchString(u.bareName())
 }
 
 // means reports whether s is a setting of backups, and u was meant for it. Variables such as ETCD_BACKUP_DIR do not
@@ -119,12 +119,12 @@ func (u unusedInput) means(s *setting) bool {
 func (c *Config) lostRecipients() (_ unusedInput, found bool) {
 	inputs := slices.Clone(c.unused)
 	for _, s := range settings(c) { // a flag without a value takes the next flag as one
-		if text := s.value.String(); s.flag != recipientsFlag && ageKey.MatchString(text) {
+		if text := s.value.String(); s.flag != recipientsFlag && ageKey().MatchString(text) {
 			inputs = append(inputs, unusedInput{s.name(), text, "has an age key in its value"})
 		}
 	}
 	for _, u := range inputs {
-		keys := ageKey.FindAllStringSubmatch(u.text, -1)
+		keys := ageKey().FindAllStringSubmatch(u.text, -1)
 		dropsKey := slices.ContainsFunc(keys, func(m []string) bool {
 			return strings.HasPrefix(m[1], "age1") && !slices.Contains(c.Archive.Recipients, m[1])
 		})

@@ -34,7 +34,7 @@ func (c *Config) checkGoFields() remarks {
 	case c.Tracing && c.Trace == nil:
 		return refuse("Config.Tracing",
 			"embed: Config.Tracing is for the command coordd: set Config.Trace instead, which gets all calls")
-	case !metricsPrefix.MatchString(c.GRPCMetricsPrefix):
+	case !metricsPrefix().MatchString(c.GRPCMetricsPrefix):
 		return refuse("Config.GRPCMetricsPrefix",
 			"embed: Config.GRPCMetricsPrefix is %q, which is not a valid start of a metric name: "+
 				`use letters, digits and underscores, as in "coordd_"`, c.GRPCMetricsPrefix)

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"math"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // kind is the type of a value in the configuration file.
@@ -70,14 +71,14 @@ func (v *value) suggest(of ...string) *value {
 }
 
 // decimal matches the numbers that mean the same with and without quotes.
-var decimal = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
+var decimal = lazy.Regexp(`^(0|-?[1-9][0-9]*)$`)
 
 // setFile sets the field to data from the configuration file.
 func (v *value) setFile(data any) error {
 	switch data := data.(type) {
 	case string:
 		hasUnit := strings.TrimRightFunc(data, unicode.IsLetter) != data
-		if v.kind == kindBool || v.kind == kindNumber && !hasUnit && !decimal.MatchString(data) {
+		if v.kind == kindBool || v.kind == kindNumber && !hasUnit && !decimal().MatchString(data) {
 			return fmt.Errorf("it must be %s, not the text %q", v.kind, data)
 		}
 		return v.set(data)

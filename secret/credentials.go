@@ -8,9 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // The files in a folder with credentials. Only that of a proxy has the last two.
@@ -145,11 +146,11 @@ func (s *Set) proxyServer(hosts []string, expiry time.Time) (Pair, error) {
 	return s.oldest().authorities[forServers].export(order{pkix.Name{CommonName: "coordd proxy"}, hosts, expiry})
 }
 
-var hostName = regexp.MustCompile(`^(\*\.)?([\w-]+\.)*[\w-]+\.?$`)
+var hostName = lazy.Regexp(`^(\*\.)?([\w-]+\.)*[\w-]+\.?$`)
 
 // CheckHost returns an error if a server certificate cannot be for host.
 func CheckHost(host string) error {
-	if _, err := netip.ParseAddr(host); err != nil && !hostName.MatchString(host) {
+	if _, err := netip.ParseAddr(host); err != nil && !hostName().MatchString(host) {
 		return fmt.Errorf("%q is neither a host name nor an address: write it without a scheme and a port", host)
 	}
 	if strings.HasSuffix(strings.TrimSuffix(strings.ToLower(host), "."), memberDomain) {

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/userfile"
 )
 
@@ -38,11 +38,11 @@ func Fixed(set *Set) *Source {
 	return s
 }
 
-var pasted = regexp.MustCompile(marker + `\d+-[[:xdigit:]]{32}`)
+var pasted = lazy.Regexp(marker + `\d+-[[:xdigit:]]{32}`)
 
 // CheckPath returns an error if a path is the secret itself, and so must not be printed.
 func CheckPath(path string) error {
-	if pasted.MatchString(path) {
+	if pasted().MatchString(path) {
 		return errors.New("the value is the secret itself, not a file name: write the secret to a file, and name that file")
 	}
 	return nil

@@ -7,21 +7,21 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // Etcd is a release of etcd for which snapshots can be converted.
 type Etcd struct{ storageVersion string }
 
-var etcdRelease = regexp.MustCompile(`^v?(3\.[5-7])(\.\d+(-\w+)?)?$`)
+var etcdRelease = lazy.Regexp(`^v?(3\.[5-7])(\.\d+(-\w+)?)?$`)
 
 // ParseEtcd returns the release with a version such as "3.6" or "v3.6.5".
 func ParseEtcd(version string) (Etcd, error) {
-	switch parts := etcdRelease.FindStringSubmatch(version); {
+	switch parts := etcdRelease().FindStringSubmatch(version); {
 	case parts == nil:
 		return Etcd{}, fmt.Errorf("cannot write a snapshot for etcd %q; choose 3.5, 3.6 or 3.7", version)
 	case parts[1] == "3.5":

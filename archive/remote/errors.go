@@ -10,21 +10,21 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
 
 	"github.com/coordd/coordd/archive"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // An error repeats up to maxReason characters of a server's reason, or maxPage of a foreign answer.
 const maxReason, maxPage = 600, 120
 
 var (
-	markup    = regexp.MustCompile(`(?is)<style.*?</style>|<script.*?</script>|<[^>]*>`)
-	signature = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
+	markup    = lazy.Regexp(`(?is)<style.*?</style>|<script.*?</script>|<[^>]*>`)
+	signature = lazy.Regexp(`\b[0-9a-f]{64}\b`)
 )
 
 // foreignAnswer is an answer that S3 does not give to the request, such as the page of a proxy.
@@ -82,7 +82,7 @@ func (b *bucket) failure(err error) error {
 			err = fmt.Errorf("%w in the bucket", fs.ErrNotExist)
 		}
 	} else if page, ok := errors.AsType[foreignAnswer](err); ok {
-		text := excerpt(html.UnescapeString(string(markup.ReplaceAll(page.body, []byte(" ")))), maxPage, b.keys.secrets()...)
+		text := excerpt(html.UnescapeString(string(markup().ReplaceAll(page.body, []byte(" ")))), maxPage, b.keys.secrets()...)
 		err = refused(fmt.Sprintf("%v (%q): check the endpoint, the parameter addressing, and any proxy", page, text), again)
 	} else if errors.As(err, new(x509.UnknownAuthorityError)) {
 		err = fmt.Errorf("%w; add ca=FILE to the URL, with the server's CA certificate", err)
@@ -143,6 +143,6 @@ func excerpt(text string, limit int, secrets ...string) string {
 			text = strings.NewReplacer(secret, "***", url.QueryEscape(secret), "***").Replace(text)
 		}
 	}
-	text = signature.ReplaceAllString(fmt.Sprintf("%.*s", 10*limit, text), "***")
+	text = signature().ReplaceAllString(fmt.Sprintf("%.*s", 10*limit, text), "***")
 	return fmt.Sprintf("%.*s", limit, keytext.Printable(strings.Join(strings.Fields(text), " ")))
 }

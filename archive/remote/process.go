@@ -6,18 +6,22 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"golang.org/x/term"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
-// The syntax of a command line. A backslash is an ordinary character, as in the paths of Windows.
+// quotedSyntax is the pattern of the quoted parts of a command line. A backslash is an ordinary character, as in
+// the paths of Windows.
+const quotedSyntax = `"([^"]*)"|'([^']*)'`
+
 var (
-	quotedText = regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
-	word       = regexp.MustCompile(`(?:` + quotedText.String() + `|\S)+`)
+	quotedText = lazy.Regexp(quotedSyntax)
+	word       = lazy.Regexp(`(?:` + quotedSyntax + `|\S)+`)
 )
 
 // process is the command line of a credential_process. It runs without a shell, as with the AWS CLI. The SDK would use
@@ -27,8 +31,8 @@ type process string
 // Retrieve implements [aws.CredentialsProvider].
 func (p process) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	var words []string
-	for _, w := range word.FindAllString(string(p), -1) {
-		words = append(words, quotedText.ReplaceAllString(w, "$1$2"))
+	for _, w := range word().FindAllString(string(p), -1) {
+		words = append(words, quotedText().ReplaceAllString(w, "$1$2"))
 	}
 	if len(words) == 0 {
 		return aws.Credentials{}, errors.New("the credential_process is empty: name a program")

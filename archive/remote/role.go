@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -14,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 	"github.com/coordd/coordd/pkg/userfile"
 )
@@ -22,7 +22,7 @@ import (
 const defaultRegion = "us-east-1"
 
 // awsRole matches the name of a role in an account of AWS.
-var awsRole = regexp.MustCompile(`^arn:aws[a-z-]*:iam::\d{12}:`)
+var awsRole = lazy.Regexp(`^arn:aws[a-z-]*:iam::\d{12}:`)
 
 // stsFor returns the options for the server that issues the keys of a role. Without an endpoint, that is AWS.
 func (i issuers) stsFor(role string) sts.Options {
@@ -33,7 +33,7 @@ func (i issuers) stsFor(role string) sts.Options {
 	}
 	if i.sts != "" {
 		o.BaseEndpoint = new(i.sts)
-	} else if !awsRole.MatchString(role) && !s3utils.IsAmazonEndpoint(*i.server) {
+	} else if !awsRole().MatchString(role) && !s3utils.IsAmazonEndpoint(*i.server) {
 		o.BaseEndpoint = new(i.server.String())
 	}
 	return o

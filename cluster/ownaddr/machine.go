@@ -3,8 +3,9 @@ package ownaddr
 import (
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // Machine is the network configuration of a machine at one moment.
@@ -53,9 +54,9 @@ func source(remote netip.Addr) netip.Addr {
 
 // containerBridges matches the interfaces that common tools create for containers and virtual machines. Their
 // addresses are often the same on each machine.
-var containerBridges = regexp.MustCompile(`^(docker|podman|nerdctl|cni|virbr|lxcbr|lxdbr|incusbr|kube-|br-[0-9a-f]{12}$)`)
+var containerBridges = lazy.Regexp(`^(docker|podman|nerdctl|cni|virbr|lxcbr|lxdbr|incusbr|kube-|br-[0-9a-f]{12}$)`)
 
-func (a Address) forContainers() bool { return containerBridges.MatchString(a.Interface) }
+func (a Address) forContainers() bool { return containerBridges().MatchString(a.Interface) }
 
 // inNetwork reports whether other machines can use ip in a URL.
 func inNetwork(ip netip.Addr) bool {

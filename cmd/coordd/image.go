@@ -9,12 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // Directories in images.
@@ -27,7 +27,7 @@ const (
 var etcdWorkDirs = []string{"/", "/var/lib/etcd"}
 
 // etcdVolume matches the usual mount points for the data of etcd.
-var etcdVolume = regexp.MustCompile(`^/(bitnami/etcd|etcd([-_]data)?|var/(lib/)?etcd)(/data)?$|\.etcd$`)
+var etcdVolume = lazy.Regexp(`^/(bitnami/etcd|etcd([-_]data)?|var/(lib/)?etcd)(/data)?$|\.etcd$`)
 
 // dataDir returns the data directory of a member.
 func dataDir(cfg *embed.Config) string { return cmp.Or(cfg.Dir, cfg.Name+".etcd") }
@@ -73,7 +73,7 @@ func (c container) checkVolumes(cfg *embed.Config) error {
 	var empty []string
 	for _, m := range c.mounts {
 		switch {
-		case !etcdVolume.MatchString(filepath.Join("/", strings.TrimPrefix(m, c.root))) || !c.loses(dir):
+		case !etcdVolume().MatchString(filepath.Join("/", strings.TrimPrefix(m, c.root))) || !c.loses(dir):
 		case isEmpty(m):
 			empty = append(empty, m)
 		case mayHaveData(m): // otherwise it has settings or certificates

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/job"
+	_ "github.com/coordd/coordd/cmd/coordd/job/guard" // a supervisor never reaches main
 	"github.com/coordd/coordd/cmd/coordd/manual"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/pkg/keytext"
@@ -45,7 +46,6 @@ const (
 )
 
 func main() {
-	job.Supervise()
 	cli.WatchFatal()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	interruptIgnored := signal.Ignored(syscall.SIGINT) // a shell script starts background commands like this

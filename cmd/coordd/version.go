@@ -4,11 +4,11 @@ import (
 	_ "embed" // for commitFile
 	"fmt"
 	"io"
-	"regexp"
 	"runtime"
 	"runtime/debug"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // commitFile has the hash and the time of the commit if git archive or tools/dist has written them.
@@ -19,9 +19,9 @@ var commitFile string
 
 var (
 	// commitText matches a commit with the suffix for changed files. Its groups are the short form.
-	commitText = regexp.MustCompile(`^([0-9a-f]{7})[0-9a-f]*(-dirty)?\b`)
+	commitText = lazy.Regexp(`^([0-9a-f]{7})[0-9a-f]*(-dirty)?\b`)
 	// pseudoVersion matches the version of a module at a commit that has no tag.
-	pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{7})[0-9a-f]{5}$`)
+	pseudoVersion = lazy.Regexp(`[-.]\d{14}-([0-9a-f]{7})[0-9a-f]{5}$`)
 )
 
 // printVersion prints the four lines of etcd's --version, which tools parse. The first has the
@@ -59,11 +59,11 @@ func commit(file string, info *debug.BuildInfo) string {
 		}
 	}
 	for _, text := range []string{file, revision + changed} {
-		if m := commitText.FindStringSubmatch(text); m != nil {
+		if m := commitText().FindStringSubmatch(text); m != nil {
 			return m[1] + m[2]
 		}
 	}
-	if m := pseudoVersion.FindStringSubmatch(info.Main.Version); m != nil {
+	if m := pseudoVersion().FindStringSubmatch(info.Main.Version); m != nil {
 		return m[1]
 	}
 	if tag := info.Main.Version; tag != "" && tag != "(devel)" {

@@ -5,17 +5,18 @@ package fstab
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 var (
-	numbers  = regexp.MustCompile(`^[\s\v]*[+-]?\d+($| [\s\v]*[+-]?\d+($| ))`)
-	escape   = regexp.MustCompile(`\\[0-7]{3}`)
-	option   = regexp.MustCompile(`(?:"[^"]*"|[^,])+`)
-	password = regexp.MustCompile(`:[^/].*@`)
+	numbers  = lazy.Regexp(`^[\s\v]*[+-]?\d+($| [\s\v]*[+-]?\d+($| ))`)
+	escape   = lazy.Regexp(`\\[0-7]{3}`)
+	option   = lazy.Regexp(`(?:"[^"]*"|[^,])+`)
+	password = lazy.Regexp(`:[^/].*@`)
 )
 
 // entry is a line of /etc/fstab.
@@ -30,7 +31,7 @@ type entry struct {
 
 // String names the line without its options, which may contain a password.
 func (e entry) String() string {
-	source := password.ReplaceAllString(e.source, "@")
+	source := password().ReplaceAllString(e.source, "@")
 	return fmt.Sprintf("line %d of %s (%s)", e.line, tablePath, strings.TrimSpace(source+" "+e.point+" "+e.kind))
 }
 
@@ -68,14 +69,14 @@ func parse(text string) (valid, malformed []entry) {
 // after those, any text.
 func wellFormed(fields []string) bool {
 	if len(fields) > 4 {
-		return numbers.MatchString(strings.Join(fields[4:], " "))
+		return numbers().MatchString(strings.Join(fields[4:], " "))
 	}
 	return len(fields) >= 3
 }
 
 // unescape replaces the octal numbers that stand for spaces and other bytes. A zero byte ends the field.
 func unescape(field string) string {
-	field = escape.ReplaceAllStringFunc(field, func(octal string) string {
+	field = escape().ReplaceAllStringFunc(field, func(octal string) string {
 		n, _ := strconv.ParseUint(octal[1:], 8, 16) // has three digits
 		return string([]byte{byte(n)})
 	})
@@ -85,7 +86,7 @@ func unescape(field string) string {
 
 // lookUp returns the last value of an option in a list. A comma within quotes separates nothing.
 func lookUp(options, name string) (value string, found bool) {
-	for _, o := range option.FindAllString(options, -1) {
+	for _, o := range option().FindAllString(options, -1) {
 		if key, text, _ := strings.Cut(o, "="); key == name {
 			value, found = strings.Trim(text, `"`), true
 		}

@@ -4,16 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 const day = 24 * time.Hour
 
 var (
-	durationPart = regexp.MustCompile(`^(\d+(?:\.\d+)?)\p{Zs}*([a-zµμ]+)\p{Zs}*`)
+	durationPart = lazy.Regexp(`^(\d+(?:\.\d+)?)\p{Zs}*([a-zµμ]+)\p{Zs}*`)
 	units        = map[string]time.Duration{
 		"ns":          time.Nanosecond,
 		"us":          time.Microsecond,
@@ -36,8 +37,8 @@ var (
 		"w":           7 * day,
 		"week":        7 * day,
 	}
-	calendarUnit = regexp.MustCompile(`^(mo|month|y|yr|year)s?$`)
-	capitalM     = regexp.MustCompile(`\d\p{Zs}*M(\PL|$)`)
+	calendarUnit = lazy.Regexp(`^(mo|month|y|yr|year)s?$`)
+	capitalM     = lazy.Regexp(`\d\p{Zs}*M(\PL|$)`)
 
 	errMonthOrMinute = errors.New("the unit M could mean months or minutes: write days or minutes, as in 30d or 30min")
 	errCalendarUnit  = errors.New("months and years differ in length: write days, as in 30d")
@@ -59,14 +60,14 @@ func duration(text, examples, usualUnit string) (time.Duration, error) {
 	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
 		return 0, fmt.Errorf("%s: add the unit, as in %s%s", want, text, usualUnit)
 	}
-	if capitalM.MatchString(text) && !strings.ContainsAny(text, "HS") { // 1H30M has one meaning
+	if capitalM().MatchString(text) && !strings.ContainsAny(text, "HS") { // 1H30M has one meaning
 		return 0, fmt.Errorf("%s; %w", want, errMonthOrMinute)
 	}
 	var sum float64
 	for rest := strings.ToLower(text); ; {
-		m := durationPart.FindStringSubmatch(rest)
+		m := durationPart().FindStringSubmatch(rest)
 		switch {
-		case m != nil && calendarUnit.MatchString(m[2]):
+		case m != nil && calendarUnit().MatchString(m[2]):
 			return 0, fmt.Errorf("%s; %w", want, errCalendarUnit)
 		case m == nil || unit(m[2]) == 0:
 			return 0, errors.New(want)

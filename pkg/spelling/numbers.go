@@ -12,11 +12,12 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // trim removes white space and invisible characters around a text, such as the line end of Windows.
@@ -26,9 +27,9 @@ func trim(text string) string {
 
 var (
 	// leadingZero matches the numbers that mean something else in octal than in decimal.
-	leadingZero = regexp.MustCompile(`^[+-]?0[0_]*([89]|[1-9][\d_]+)$`)
-	grouped     = regexp.MustCompile(`^[+-]?\d{1,3}([,.'’\p{Zs}]\d{2,3})+$`)
-	exponent    = regexp.MustCompile(`^[+-]?\d+([.,]\d+)?[eE][+-]?\d+$`)
+	leadingZero = lazy.Regexp(`^[+-]?0[0_]*([89]|[1-9][\d_]+)$`)
+	grouped     = lazy.Regexp(`^[+-]?\d{1,3}([,.'’\p{Zs}]\d{2,3})+$`)
+	exponent    = lazy.Regexp(`^[+-]?\d+([.,]\d+)?[eE][+-]?\d+$`)
 )
 
 // Int returns a whole number. It may have a prefix such as 0x, and underscores.
@@ -37,26 +38,26 @@ func Int(text string) (int64, error) {
 	text = trim(text)
 	n, err := strconv.ParseInt(text, 0, 64)
 	switch {
-	case leadingZero.MatchString(text):
+	case leadingZero().MatchString(text):
 		return 0, errors.New(want + " without a leading zero, which could mean octal")
 	case err == nil:
 		return n, nil
 	case errors.Is(err, strconv.ErrRange):
 		return 0, fmt.Errorf("%s of at most %d", want, int64(math.MaxInt64))
-	case grouped.MatchString(text):
+	case grouped().MatchString(text):
 		return 0, errors.New(want + " without a fraction or separators, such as 10000")
-	case exponent.MatchString(text):
+	case exponent().MatchString(text):
 		return 0, errors.New(want + " with all its digits: a program may have rounded this one")
 	}
 	return 0, errors.New(want)
 }
 
-var size = regexp.MustCompile(`^(\d+(?:\.\d+)?)\p{Zs}*([KMGTPE])?(I)?(B)?$`)
+var size = lazy.Regexp(`^(\d+(?:\.\d+)?)\p{Zs}*([KMGTPE])?(I)?(B)?$`)
 
 // byteCount returns a number of bytes. It may have a unit such as MB, MiB or Mi. Sizes are printed rounded, so
 // a fraction of a byte is dropped.
 func byteCount(text string) (int64, error) {
-	m := size.FindStringSubmatch(strings.ToUpper(trim(text)))
+	m := size().FindStringSubmatch(strings.ToUpper(trim(text)))
 	if m == nil || m[2] == "" && (m[3] != "" || m[4] == "") {
 		return orUnit(text, "of bytes, or a size such as 8GiB")
 	}
@@ -89,7 +90,7 @@ func byteRate(text string) (int64, error) {
 // orUnit is Int for a number that could also have had a unit, as hint says.
 func orUnit(text, hint string) (int64, error) {
 	n, err := Int(text)
-	if err != nil && strings.ContainsFunc(text, unicode.IsLetter) && !exponent.MatchString(text) {
+	if err != nil && strings.ContainsFunc(text, unicode.IsLetter) && !exponent().MatchString(text) {
 		err = errors.New("it must be a whole number " + hint)
 	}
 	return n, err

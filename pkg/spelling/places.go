@@ -7,17 +7,18 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
-var stray = regexp.MustCompile(`^(--|[\s\p{Z}\p{Cf}"'“‘„])|[\s\p{Z}\p{Cf}"'”’]$`)
+var stray = lazy.Regexp(`^(--|[\s\p{Z}\p{Cf}"'“‘„])|[\s\p{Z}\p{Cf}"'”’]$`)
 
 // Stray returns characters around a value that rarely belong to it: the line end of Windows, quotes that no shell
 // has removed, and the next flag after a missing value. It returns "" if there are none.
-func Stray(text string) string { return stray.FindString(text) }
+func Stray(text string) string { return stray().FindString(text) }
 
 // CheckNewPath returns an error if text, the value of a flag, has [Stray] characters, and the path that follows from it
 // does not exist. A member and a restore that differ in those characters would use different directories.

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // TimeLayout is the form in which times are shown. [Time] reads it.
@@ -16,24 +17,24 @@ const TimeLayout = "2006-01-02 15:04:05 -07:00"
 var errTime = errors.New(`it must be a time such as "2026-12-26 14:05", "14:05", "2026-12-26T14:05:00Z" or "10m ago"`)
 
 var (
-	decimal = regexp.MustCompile(`^\d{1,20}(\.\d{1,20})?(e\+\d\d)?$`) // metrics have an exponent
-	fromNow = regexp.MustCompile(`(?i)^now(?: ?- ?([^/]+))?(/d)?$`)   // as in Grafana
-	pastOf  = regexp.MustCompile(`(?i)^-| ?ago$`)
+	decimal = lazy.Regexp(`^\d{1,20}(\.\d{1,20})?(e\+\d\d)?$`) // metrics have an exponent
+	fromNow = lazy.Regexp(`(?i)^now(?: ?- ?([^/]+))?(/d)?$`)   // as in Grafana
+	pastOf  = lazy.Regexp(`(?i)^-| ?ago$`)
 	// calendarStep matches the steps that Grafana takes in the calendar. They keep the time of day.
-	calendarStep = regexp.MustCompile(`^(\d{1,3})([dwMy])$`)
+	calendarStep = lazy.Regexp(`^(\d{1,3})([dwMy])$`)
 )
 
 // Time returns a moment. It reads the forms of coordd, date, journalctl and Grafana. Without a zone, the moment is in
 // that of now. Without a date, it is on the day of now. A duration counts back from now, with or without "ago".
 func Time(text string, now time.Time) (time.Time, error) {
 	text = singleSpaced(text)
-	if number, marked := strings.CutPrefix(text, "@"); decimal.MatchString(number) {
+	if number, marked := strings.CutPrefix(text, "@"); decimal().MatchString(number) {
 		if !marked {
 			return time.Time{}, fmt.Errorf("%w; a number could be a revision or a duration, and a Unix time begins with @", errTime)
 		}
 		return unixTime(number, now.Location())
 	}
-	if m := fromNow.FindStringSubmatch(text); m != nil {
+	if m := fromNow().FindStringSubmatch(text); m != nil {
 		t, err := stepBack(m[1], now)
 		if err != nil || m[2] == "" {
 			return t, err
@@ -43,7 +44,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 	if d, ok := splitDate(text); ok {
 		return d.moment(now)
 	}
-	return ago(pastOf.ReplaceAllString(text, ""), now)
+	return ago(pastOf().ReplaceAllString(text, ""), now)
 }
 
 // PastTime is like [Time], but refuses the future. It permits a minute for clocks that differ.
@@ -91,7 +92,7 @@ func stepBack(step string, now time.Time) (time.Time, error) {
 	if step == "" {
 		return now, nil
 	}
-	m := calendarStep.FindStringSubmatch(step)
+	m := calendarStep().FindStringSubmatch(step)
 	if m == nil {
 		return ago(step, now)
 	}

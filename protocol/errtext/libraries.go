@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 func containsAny(text string, parts ...string) bool {
@@ -94,26 +94,26 @@ func ConnectionCause(message string) (cause string, silent bool) {
 	}
 	message = strings.TrimPrefix(message, "transport: Error while dialing: ")
 	message = strings.TrimPrefix(message, "transport: authentication handshake failed: ")
-	return message, silentPreface.MatchString(message)
+	return message, silentPreface().MatchString(message)
 }
 
-var silentPreface = regexp.MustCompile(
+var silentPreface = lazy.Regexp(
 	`(?s)^error reading server preface: .*(use of closed network connection|i/o timeout|deadline exceeded)$`)
 
 // connectTimeout matches gRPC's errors for a dial or a handshake that has reached its limit.
-var connectTimeout = regexp.MustCompile(`^connection error: desc = "(transport: Error while dialing|` +
+var connectTimeout = lazy.Regexp(`^connection error: desc = "(transport: Error while dialing|` +
 	`transport: authentication handshake failed|error reading server preface): .*(i/o timeout|deadline exceeded)"$`)
 
 // ConnectTimedOut reports whether a call was not sent because the last attempt to connect has timed out.
-func ConnectTimedOut(err error) bool { return err != nil && connectTimeout.MatchString(Message(err)) }
+func ConnectTimedOut(err error) bool { return err != nil && connectTimeout().MatchString(Message(err)) }
 
 // DialFailed reports whether a call has got no TCP connection.
 func DialFailed(err error) bool { return strings.Contains(fmt.Sprint(err), "dial tcp") }
 
-var serverDown = regexp.MustCompile(`[Cc]onnection refused|actively refused|no route to host|dial tcp .*: i/o timeout`)
+var serverDown = lazy.Regexp(`[Cc]onnection refused|actively refused|no route to host|dial tcp .*: i/o timeout`)
 
 // ServerDown reports whether a connection has failed because the process or the machine of the server is down.
-func ServerDown(text string) bool { return serverDown.MatchString(text) }
+func ServerDown(text string) bool { return serverDown().MatchString(text) }
 
 // LookupFailed reports whether a connection has failed at the look-up of a host name.
 func LookupFailed(text string) bool { return containsAny(text, "no such host", "lookup ") }
@@ -164,10 +164,10 @@ func Certificate(text string) CertificateFault {
 }
 
 // tlsWords matches the errors of Go's TLS and of members about certificates, but not host names.
-var tlsWords = regexp.MustCompile(`\bx509: |\btls: | TLS\b| certificate\b`)
+var tlsWords = lazy.Regexp(`\bx509: |\btls: | TLS\b| certificate\b`)
 
 // AboutTLS reports whether the error of a connection is about TLS or a certificate.
-func AboutTLS(text string) bool { return tlsWords.MatchString(text) }
+func AboutTLS(text string) bool { return tlsWords().MatchString(text) }
 
 // Credentials begins the advice that client.WithCredentialsDir adds to the error of a handshake.
 const Credentials = "the credentials in "
@@ -187,12 +187,12 @@ func CertificateExpired(err error) bool {
 // SecretsDiffer reports whether a handshake has failed because its ends have no secret in common.
 func SecretsDiffer(text string) bool { return containsAny(text, "the secrets differ", "has no secret") }
 
-var otherSecret = regexp.MustCompile(`the secrets differ: the other end has ([[:xdigit:]]+),`)
+var otherSecret = lazy.Regexp(`the secrets differ: the other end has ([[:xdigit:]]+),`)
 
 // OtherSecret returns the id of the server's oldest secret, if err says that a dialer of package secret has no secret
 // in common with it. Otherwise it returns "".
 func OtherSecret(err error) string {
-	if match := otherSecret.FindStringSubmatch(fmt.Sprint(err)); match != nil {
+	if match := otherSecret().FindStringSubmatch(fmt.Sprint(err)); match != nil {
 		return match[1]
 	}
 	return ""

@@ -14,9 +14,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // These texts follow the name of a queue in its keys.
@@ -49,13 +50,13 @@ func Revision(id string) int64 {
 func Worker(random uint64) string { return fmt.Sprintf("worker-%016x", random) }
 
 // ending matches what follows the name of the queue in the key of a job or of an idle worker.
-var ending = regexp.MustCompile(`^(/(jobs|aside)/[0-9a-f]{16}|/idle/worker)-[0-9a-f]{16}$`)
+var ending = lazy.Regexp(`^(/(jobs|aside)/[0-9a-f]{16}|/idle/worker)-[0-9a-f]{16}$`)
 
 // Name returns the name of the queue, if key is that of a job or of an idle worker.
 func Name(key []byte) (name string, ok bool) {
 	folder := key[:max(bytes.LastIndexByte(key, '/'), 0)]
 	end := bytes.LastIndexByte(folder, '/')
-	if end < 0 || !ending.Match(key[end:]) {
+	if end < 0 || !ending().Match(key[end:]) {
 		return "", false
 	}
 	return string(key[:end]), true

@@ -23,7 +23,6 @@ import (
 	"io/fs"
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -35,6 +34,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/timeline"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // PassedOver has the paths of files in --backup-dir that are no sources.
@@ -49,12 +49,12 @@ type PassedOver struct {
 }
 
 // snapshotName matches the end of the name of a scheduled snapshot, and captures its cluster id and its revision.
-var snapshotName = regexp.MustCompile(`([^-]*)-\d{8}T\d{6}Z-(\d+)\.db(\.unconfirmed)?$`)
+var snapshotName = lazy.Regexp(`([^-]*)-\d{8}T\d{6}Z-(\d+)\.db(\.unconfirmed)?$`)
 
 // isSnapshotFolder reports whether a directory has scheduled snapshots, and no files of a member.
 func (m *Machine) isSnapshotFolder(d datadir.Dir) bool {
 	names, err := m.Dir.FS.List(d.Root)
-	return err == nil && slices.ContainsFunc(names, snapshotName.MatchString) && !layout.MayExist(d.Source().Member())
+	return err == nil && slices.ContainsFunc(names, snapshotName().MatchString) && !layout.MayExist(d.Source().Member())
 }
 
 // addSnapshots adds the sources in --backup-dir and in further folders, and carries out --use snapshot. It needs all
@@ -149,7 +149,7 @@ func (m *Machine) peekAll(ctx context.Context, folder string) (files []*Source, 
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		if !snapshotName.MatchString(name) {
+		if !snapshotName().MatchString(name) {
 			continue
 		}
 		s := &Source{Kind: Snapshot, Path: absolute(filepath.Join(folder, name))}
@@ -329,7 +329,7 @@ func claimsToBeNewer(file *Source, sources []*Source) bool {
 
 // namedIn returns the cluster id and the revision in the name of a scheduled snapshot, or zeros.
 func namedIn(path string) (id string, revision int64) {
-	match := snapshotName.FindStringSubmatch(filepath.Base(path))
+	match := snapshotName().FindStringSubmatch(filepath.Base(path))
 	if match == nil {
 		return "", 0
 	}

@@ -15,15 +15,16 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/datadir/layout"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
 
 // Names of etcd's files.
 var (
-	etcdSegment  = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
-	etcdWALFile  = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal(\.broken)?$|^[01]\.tmp$`)
-	etcdSnapFile = regexp.MustCompile(`^db|^tmp|\.snap`)
+	etcdSegment  = lazy.Regexp(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
+	etcdWALFile  = lazy.Regexp(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal(\.broken)?$|^[01]\.tmp$`)
+	etcdSnapFile = lazy.Regexp(`^db|^tmp|\.snap`)
 )
 
 // dir is a data directory whose FS is set.
@@ -73,7 +74,7 @@ func Traces(d datadir.Dir) (record, etcdWAL bool, err error) {
 
 func (d dir) findEtcdWAL() (bool, error) {
 	names, err := d.List(d.WALDir())
-	return slices.ContainsFunc(names, etcdSegment.MatchString), err
+	return slices.ContainsFunc(names, etcdSegment().MatchString), err
 }
 
 // hasEtcdWAL is findEtcdWAL for callers that report a directory that cannot be read in another way.
@@ -164,7 +165,7 @@ func (d dir) install(r record, o wal.Options) error {
 	if err := d.FS.SyncDir(d.Member()); err != nil { // a killed process may have stored r
 		return err
 	}
-	if err := d.keep(d.WALDir(), etcdWALFile); err != nil {
+	if err := d.keep(d.WALDir(), etcdWALFile()); err != nil {
 		return err
 	}
 	if err := d.installData(r.Choice); err != nil {
@@ -201,7 +202,7 @@ func (d dir) installData(c *choice) error {
 	} else if !found {
 		return d.installed()
 	}
-	if err := d.keep(d.Snap(), etcdSnapFile); err != nil {
+	if err := d.keep(d.Snap(), etcdSnapFile()); err != nil {
 		return err
 	}
 	if err := d.beginStanding(c); err != nil {

@@ -23,7 +23,7 @@ const comparedSegments = 2
 // spans describes the latest entries of etcd's WAL up to the index commit.
 func (d dir) spans(commit uint64) ([]*peerpb.Span, error) {
 	names, err := d.FS.List(d.WALDir())
-	if names = slices.DeleteFunc(names, func(name string) bool { return !etcdSegment.MatchString(name) }); len(names) == 0 {
+	if names = slices.DeleteFunc(names, func(name string) bool { return !etcdSegment().MatchString(name) }); len(names) == 0 {
 		return nil, err
 	}
 	first, _ := strconv.ParseUint(names[max(0, len(names)-comparedSegments)][17:33], 16, 64) // see etcdSegment

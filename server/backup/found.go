@@ -8,17 +8,17 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 
 	"github.com/coordd/coordd/datadir/fstab"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // anyName matches the end of the name of a scheduled snapshot, and captures its revision.
-var anyName = regexp.MustCompile(`-\d{8}T\d{6}Z-(\d+)\.db(\.unconfirmed)?$`)
+var anyName = lazy.Regexp(`-\d{8}T\d{6}Z-(\d+)\.db(\.unconfirmed)?$`)
 
 // Saved is a scheduled snapshot.
 type Saved struct {
@@ -45,7 +45,7 @@ func (d Directory) List(ctx context.Context) ([]Saved, error) {
 			return nil, err
 		}
 		for _, e := range entries {
-			if parts := anyName.FindStringSubmatch(e.Name()); parts != nil {
+			if parts := anyName().FindStringSubmatch(e.Name()); parts != nil {
 				// A number that is too large becomes the highest revision.
 				revision, _ := strconv.ParseInt(parts[1], 10, 64)
 				all = append(all, Saved{filepath.Join(d.disk.dir, e.Name()), revision})

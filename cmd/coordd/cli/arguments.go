@@ -6,7 +6,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 )
 
@@ -218,12 +218,12 @@ func SplitMemberFlags(cmd *cobra.Command, args []string) (own, flags []string) {
 }
 
 // serverName matches the file name of coordd or etcd, also with a version.
-var serverName = regexp.MustCompile(`^(coordd|etcd)([-_]v?[0-9.]+)?(\.exe)?$`)
+var serverName = lazy.Regexp(`^(coordd|etcd)([-_]v?[0-9.]+)?(\.exe)?$`)
 
 // namesServer reports whether an argument is the program of a member. An archive may have the same name.
 func namesServer(arg string) bool {
 	name := filepath.Base(arg)
-	if !serverName.MatchString(name) || strings.Contains(arg, "://") {
+	if !serverName().MatchString(name) || strings.Contains(arg, "://") {
 		return false
 	}
 	info, err := os.Stat(arg)

@@ -5,24 +5,22 @@ package cli
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 	"github.com/coordd/coordd/secret"
 )
 
 var (
 	// pathFlag matches the names of the flags with one path.
-	pathFlag = regexp.MustCompile(`-(dir|file)$|^(dest-)?(cert|key|cacert|credentials)$|^from-snapshot$`)
-	// numberType matches the types of the flags for whole numbers.
-	numberType = regexp.MustCompile(`^u?int\d*$`)
+	pathFlag = lazy.Regexp(`-(dir|file)$|^(dest-)?(cert|key|cacert|credentials)$|^from-snapshot$`)
 	// pathArguments matches the usage of the commands whose arguments are paths.
-	pathArguments = regexp.MustCompile(`<file\b`)
+	pathArguments = lazy.Regexp(`<file\b`)
 )
 
 // ReadAsTyped makes a command and its sub-commands read numbers, durations and paths with package spelling. It
@@ -33,7 +31,7 @@ func ReadAsTyped(c *cobra.Command) {
 		ReadNumbers(flags)
 		flags.VisitAll(func(f *pflag.Flag) { respell(c, f) })
 	}
-	if check := c.Args; pathArguments.MatchString(c.Use) {
+	if check := c.Args; pathArguments().MatchString(c.Use) {
 		c.Args = func(cmd *cobra.Command, args []string) error {
 			if err := check(cmd, args); err != nil {
 				return err
@@ -83,7 +81,8 @@ func (r *respelled) Set(text string) error {
 // ReadNumbers makes the flags for whole numbers read them with package spelling, because pflag would read 010 as 8.
 func ReadNumbers(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
-		if _, done := f.Value.(*respelled); done || !numberType.MatchString(f.Value.Type()) {
+		kind := strings.TrimRight(f.Value.Type(), "0123456789")
+		if _, done := f.Value.(*respelled); done || kind != "int" && kind != "uint" {
 			return
 		}
 		f.Value = &respelled{f.Value, func(text string) (string, error) {
@@ -116,7 +115,7 @@ func respell(c *cobra.Command, f *pflag.Flag) {
 					return "", err
 				}
 			}
-			if pathFlag.MatchString(f.Name) {
+			if pathFlag().MatchString(f.Name) {
 				text = ReadPath(c, text)
 			}
 			if f.Changed && text != f.Value.String() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/mvcc/timeline"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 )
 
@@ -43,7 +43,7 @@ func (f *TimeFlag) Set(text string) (err error) {
 	}
 	// Go takes UTC for a zone that it cannot load, while other programs may understand it.
 	elsewhere, _ := parse(text, now.In(time.FixedZone("", 3600)))
-	if zone := os.Getenv("TZ"); !elsewhere.Equal(f.Time) && time.Local.String() == "UTC" && !isUTC.MatchString(zone) {
+	if zone := os.Getenv("TZ"); !elsewhere.Equal(f.Time) && time.Local.String() == "UTC" && !isUTC().MatchString(zone) {
 		return fmt.Errorf("the zone %q in TZ is unknown here: add an offset to the time, such as +01:00", zone)
 	}
 	f.Text = text
@@ -51,7 +51,7 @@ func (f *TimeFlag) Set(text string) (err error) {
 	return nil
 }
 
-var isUTC = regexp.MustCompile(`^:?((Etc/)?(UTC|GMT)[+-]?0*)?$`)
+var isUTC = lazy.Regexp(`^:?((Etc/)?(UTC|GMT)[+-]?0*)?$`)
 
 // From returns the time that the flag would mean if the current time were now.
 func (f *TimeFlag) From(now time.Time) time.Time {

@@ -1,8 +1,9 @@
 package cli
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // textWidth is the width at which texts are wrapped.
@@ -17,13 +18,13 @@ const (
 
 // unbroken matches what lies between two places where a line may end. Such a place is a single space outside quotes.
 // Several spaces belong to a name. An apostrophe within or after a word begins no quote.
-var unbroken = regexp.MustCompile(`(?:` + command + `|\B` + goQuoted + `|\B` + shellQuoted + `| {2,}|\S)+`)
+var unbroken = lazy.Regexp(`(?:` + command + `|\B` + goQuoted + `|\B` + shellQuoted + `| {2,}|\S)+`)
 
 // Wrapped adds a text after a label, with further lines below its beginning. Quoted text and commands in backquotes
 // stay as they are, even if their line gets too long.
 func (l *Lines) Wrapped(label, text string) {
 	line := label
-	for _, word := range unbroken.FindAllString(strings.TrimSpace(text), -1) {
+	for _, word := range unbroken().FindAllString(strings.TrimSpace(text), -1) {
 		if len(line) > len(label) && len(line)+len(word) > textWidth {
 			l.Line("%s", strings.TrimRight(line, " "))
 			line = strings.Repeat(" ", len(label))

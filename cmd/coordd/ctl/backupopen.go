@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -19,6 +18,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/job"
 	"github.com/coordd/coordd/cmd/coordd/offline"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 func newBackupOpen(s *settings) *cobra.Command {
@@ -117,6 +117,7 @@ func runOnCopy(cmd *cobra.Command, served *frozenCopy, command []string) error {
 		Linger:     stopTime,
 		Stop:       stopTime,
 		Kill:       killTime,
+		Recatch:    cli.AdoptFatal,
 	})
 	if err != nil {
 		return cannotRun(command, err)
@@ -161,7 +162,7 @@ func (s *settings) stayOnCopy() error {
 }
 
 // tuningFlag matches the flags of a connection that select neither a cluster nor a login.
-var tuningFlag = regexp.MustCompile(`-(timeout|time|bytes)$|^debug$`)
+var tuningFlag = lazy.Regexp(`-(timeout|time|bytes)$|^debug$`)
 
 // copyEnvironment returns environ with the address and the login of a copy in place of all others.
 func copyEnvironment(environ []string, to frozenAccess) []string {
@@ -170,7 +171,7 @@ func copyEnvironment(environ []string, to frozenAccess) []string {
 	environ = slices.DeleteFunc(environ, func(variable string) bool {
 		name, _, _ := strings.Cut(strings.ToLower(variable), "=")
 		program, flag, _ := strings.Cut(strings.ReplaceAll(name, "_", "-"), "-")
-		return slices.Contains([]string{"coordd", "etcdctl", "etcd"}, program) && flags.Lookup(flag) != nil && !tuningFlag.MatchString(flag)
+		return slices.Contains([]string{"coordd", "etcdctl", "etcd"}, program) && flags.Lookup(flag) != nil && !tuningFlag().MatchString(flag)
 	})
 	return append(environ,
 		copyVariable+"="+to.Endpoint,

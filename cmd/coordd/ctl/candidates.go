@@ -8,13 +8,13 @@ package ctl
 // offers only names that no script can run or change.
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // maxCompletions is the maximum number of values that the shell gets.
@@ -52,7 +52,7 @@ func offer(all []candidate, typed string) (lines []cobra.Completion) {
 }
 
 // ipv6Host matches the address in a URL such as http://[::1]:2379.
-var ipv6Host = regexp.MustCompile(`//\[[[:xdigit:]:.]+\]`)
+var ipv6Host = lazy.Regexp(`//\[[[:xdigit:]:.]+\]`)
 
 // plainWords reports whether a name consists of words that need no quotes, with one space between them. The name must
 // not look like a flag, or like a line of cobra's help.
@@ -60,6 +60,6 @@ func plainWords(name string) bool {
 	if strings.HasPrefix(name, "-") || strings.HasPrefix(name, "_activeHelp_ ") {
 		return false
 	}
-	name = ipv6Host.ReplaceAllString(name, "//")
+	name = ipv6Host().ReplaceAllString(name, "//")
 	return keytext.Command(strings.Split(name, " ")...) == name
 }

@@ -77,6 +77,7 @@ func underLock(ctx, held context.Context, validUntil func() time.Time, cmd *cobr
 		Linger:     linger,
 		Stop:       stopTime,
 		Kill:       killTime,
+		Recatch:    cli.AdoptFatal,
 	}
 	r, err := job.Run(ctx, held, c, limits)
 	r.Asked = r.Asked || ctx.Err() != nil

@@ -5,7 +5,6 @@ package ctl
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
@@ -13,6 +12,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/cmd/coordd/manual"
 	"github.com/coordd/coordd/doctor"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 const (
@@ -115,13 +115,13 @@ func writeManual(w *cli.Lines, f doctor.Finding) {
 }
 
 // shellWord matches a word of a command line that keytext.Command has quoted.
-var shellWord = regexp.MustCompile(`(?:\$'(?:\\.|[^'\\])*'|'[^']*'|\\.|\S)+`)
+var shellWord = lazy.Regexp(`(?:\$'(?:\\.|[^'\\])*'|'[^']*'|\\.|\S)+`)
 
 // breakCommand returns the lines of a command that fit the screen, and that a shell joins again. A line ends only
 // before a flag.
 func breakCommand(command string) (lines []string) {
 	var parts []string
-	for _, word := range shellWord.FindAllString(command, -1) {
+	for _, word := range shellWord().FindAllString(command, -1) {
 		if len(parts) == 0 || strings.HasPrefix(word, "--") {
 			parts = append(parts, word)
 		} else {

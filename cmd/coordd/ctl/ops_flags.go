@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
@@ -9,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // getFlags has the flags of get.
@@ -41,7 +41,7 @@ func (f *getFlags) Register(s *pflag.FlagSet) {
 }
 
 // typesetFlag matches a flag whose dashes a word processor or a web page has replaced.
-var typesetFlag = regexp.MustCompile(`^[‐-―−]+-?[a-z][a-z-]*(=|$)`)
+var typesetFlag = lazy.Regexp(`^[‐-―−]+-?[a-z][a-z-]*(=|$)`)
 
 // keySpan returns the key and the options for the selected keys. The key is never optional: otherwise,
 // del --prefix $UNSET would delete all keys.
@@ -58,7 +58,7 @@ func keySpan(args []string, prefix, fromKey bool) (key string, opts []client.Key
 	if len(args) == 0 {
 		return "", nil, cli.Errorf(cli.ExitArguments, "the key is missing")
 	}
-	if len(args) > 1 && typesetFlag.MatchString(args[1]) {
+	if len(args) > 1 && typesetFlag().MatchString(args[1]) {
 		return "", nil, cli.Errorf(cli.ExitArguments, "%q begins with a typographic dash, so it would be the end of a range: write flags with --", args[1])
 	}
 	key = args[0]

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // script reads a transaction line by line.
@@ -54,7 +54,7 @@ func readTxnScript(
 func (s *script) checkRest() error {
 	rest, _ := s.in.Peek(s.in.Buffered()) // cannot fail
 	for line := range strings.Lines(string(rest)) {
-		if isOperation(line) || conditionStart.MatchString(line) {
+		if isOperation(line) || conditionStart().MatchString(line) {
 			return cli.Errorf(cli.ExitInput, "the transaction ends in line %d, but %.40q follows: end each part with "+
 				"exactly one empty line, and run txn once for each transaction", s.at, strings.TrimSpace(line))
 		}
@@ -135,7 +135,7 @@ var (
 	operations = []string{"get", "put", "del"}
 
 	// conditionStart matches the beginning of a condition, up to its key.
-	conditionStart = regexp.MustCompile(`^\s*[a-z]+\s*\(`)
+	conditionStart = lazy.Regexp(`^\s*[a-z]+\s*\(`)
 )
 
 // operationOf returns the operation that a word names, or "". As in etcdctl, the name may be abbreviated.
@@ -329,7 +329,7 @@ func by[T any](c comparison[T], op string, operand T) client.Cmp {
 
 // parseOp parses an operation: get, put or del with flags and arguments.
 func parseOp(line string, etcdctl bool) (client.Op, error) {
-	if !isOperation(line) && conditionStart.MatchString(line) {
+	if !isOperation(line) && conditionStart().MatchString(line) {
 		return client.Op{}, errors.New("this is a condition, but an empty line has ended the conditions: remove it")
 	}
 	words, err := splitWords(line)

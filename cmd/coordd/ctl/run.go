@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"os/exec"
-	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -23,6 +22,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/service"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 const runHelp = `Runs a service. It can register the service for service discovery, and pass it keys as environment variables.
@@ -95,11 +95,11 @@ func newRun(s *settings) *cobra.Command {
 }
 
 // endsInWord matches a prefix that would also select the keys of a neighbor, as config/web does for config/web2/.
-var endsInWord = regexp.MustCompile(`[\pL\pN]$`)
+var endsInWord = lazy.Regexp(`[\pL\pN]$`)
 
 // checkSeparator returns an error if the prefix in a flag ends in the middle of a name.
 func checkSeparator(flag, prefix string) error {
-	if !endsInWord.MatchString(prefix) {
+	if !endsInWord().MatchString(prefix) {
 		return nil
 	}
 	return cli.Errorf(cli.ExitArguments, "%s %q would also select the keys below %q: end it with a separator, as in %s",

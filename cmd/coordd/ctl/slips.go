@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,15 +18,16 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 const addPrefix = "This was only the key itself. For the keys below it, add --prefix."
 
 var (
 	// wildcard matches what a shell would expand. Other brackets are common in keys, as in [::1].
-	wildcard = regexp.MustCompile(`[*?]|\[\w-\w\]`)
+	wildcard = lazy.Regexp(`[*?]|\[\w-\w\]`)
 	// keyArgument matches a word of a command's usage that stands for keys.
-	keyArgument = regexp.MustCompile(`^[<[](key|prefix)[]>]$`)
+	keyArgument = lazy.Regexp(`^[<[](key|prefix)[]>]$`)
 )
 
 // hintAtPatterns writes a hint for each key or prefix of a command line that looks like a pattern, unless keys really
@@ -38,7 +38,7 @@ func (s *settings) hintAtPatterns(cmd *cobra.Command, args []string) {
 	}
 	var typed, flag []string
 	for i, word := range strings.Fields(strings.Replace(cmd.Use, "[flags]", "", 1))[1:] {
-		if i < len(args) && keyArgument.MatchString(word) {
+		if i < len(args) && keyArgument().MatchString(word) {
 			typed = append(typed, args[i])
 		}
 	}
@@ -54,7 +54,7 @@ func (s *settings) hintAtPatterns(cmd *cobra.Command, args []string) {
 		}
 	})
 	for _, key := range typed {
-		at := wildcard.FindStringIndex(key)
+		at := wildcard().FindStringIndex(key)
 		if at == nil || !s.lacksPrefix(cmd.Context(), key) {
 			continue
 		}

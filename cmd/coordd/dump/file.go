@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/coordd/coordd/admin/browse"
@@ -15,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client/keyspace"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/userfile"
 )
 
@@ -109,7 +109,7 @@ func (f *File) add(kv *kvpb.KeyValue, line int64) error {
 }
 
 // openEnd matches a prefix that ends within a name, and not with a separator.
-var openEnd = regexp.MustCompile(`[\pL\pN]$`)
+var openEnd = lazy.Regexp(`[\pL\pN]$`)
 
 // checkScope returns an error if the options look like a slip that would change the wrong keys.
 func (f *File) checkScope() error {
@@ -124,7 +124,7 @@ func (f *File) checkScope() error {
 		return fmt.Errorf("--dest-prefix %q would put the * into each key, since it is no wildcard: remove it", scope)
 	case scope == f.namespace+f.Prefix:
 		// The keys get their full names, whether or not the namespace ends with a separator.
-	case scope != "" && openEnd.MatchString(scope) != openEnd.MatchString(f.Prefix):
+	case scope != "" && openEnd().MatchString(scope) != openEnd().MatchString(f.Prefix):
 		return fmt.Errorf("replacing %q by %q would join or split names: end both --prefix and --dest-prefix with a separator, such as /", f.Prefix, scope)
 	}
 	return nil

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // A terminal joins the standard error to the standard output, as with "docker exec -it". These patterns match what the
@@ -32,8 +34,8 @@ var (
 var conflictMarker = anyOf(`={7}$`, `(<{7}|>{7}|\|{7})($| +[^= \t])`)
 
 // anyOf returns a pattern for the lines that begin with one of the patterns.
-func anyOf(patterns ...string) *regexp.Regexp {
-	return regexp.MustCompile(`^(?:` + strings.Join(patterns, "|") + `)`)
+func anyOf(patterns ...string) func() *regexp.Regexp {
+	return lazy.Regexp(`^(?:` + strings.Join(patterns, "|") + `)`)
 }
 
 // lines reads the lines of a dump that are neither empty nor comments.
@@ -72,7 +74,7 @@ func (l *lines) next() error {
 		}
 		switch indent := indentation(raw); {
 		case text == "":
-		case conflictMarker.MatchString(text):
+		case conflictMarker().MatchString(text):
 			return errors.New("this is the marker of a merge conflict: resolve the conflict, and remove its markers")
 		case isNamespaceLine(text):
 			l.namespace, _, _ = cutQuoted(text[len(namespaceLine):])
@@ -100,8 +102,8 @@ func (l *lines) nextExcept(message *regexp.Regexp) error {
 func (l *lines) skipPreamble() error {
 	var firstFlag int64
 	for debug := false; ; debug = debug || l.text == "--debug=true" {
-		switch err := l.nextExcept(messageBefore); {
-		case err == nil && debugFlag.MatchString(l.text):
+		switch err := l.nextExcept(messageBefore()); {
+		case err == nil && debugFlag().MatchString(l.text):
 			firstFlag = cmp.Or(firstFlag, l.input.line)
 		case firstFlag > 0 && !debug:
 			return atLine(firstFlag, errKeyAbove)

@@ -42,7 +42,7 @@ func (f *File) readText() error {
 	} else if err != nil {
 		return err
 	}
-	if err = in.nextExcept(messageAfter); err != io.EOF {
+	if err = in.nextExcept(messageAfter()); err != io.EOF {
 		return cmp.Or(err, fmt.Errorf("text follows the line %q: move it before that line, or remove it", lastLine))
 	}
 	f.namespace = in.namespace

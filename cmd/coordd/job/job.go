@@ -90,6 +90,9 @@ type Limits struct {
 	// Kill is the time from the kill until survivors are reported.
 	Kill time.Duration
 
+	// Recatch, if set, is called after a job on a terminal, with the signals whose handlers [Run] has removed.
+	Recatch func(...os.Signal) `json:"-"`
+
 	// Service is nil unless the job is a service.
 	Service *Service `json:"-"`
 }

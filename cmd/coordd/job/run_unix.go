@@ -16,8 +16,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/coordd/coordd/cmd/coordd/cli"
 )
 
 // Run runs c as a job, which is asked to end when ctx ends, and killed when held ends. It waits for processes that
@@ -37,7 +35,9 @@ func Run(ctx, held context.Context, c *exec.Cmd, limits Limits) (r Result, err e
 		s.NoSIGINT = startedWithoutSIGINT
 		signal.Reset(syscall.SIGINT, syscall.SIGQUIT) // the command decides what ^C and ^\ mean
 		signal.Notify(relayed, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGCONT)
-		defer cli.AdoptFatal(syscall.SIGINT, syscall.SIGQUIT)
+		if s.Recatch != nil {
+			defer s.Recatch(syscall.SIGINT, syscall.SIGQUIT)
+		}
 		restore := tty.saveModes(c)
 		defer func() {
 			// Go cannot restore the default of SIGTTOU. With a handler, a write from the background could spin.

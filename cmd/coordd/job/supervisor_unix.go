@@ -69,7 +69,8 @@ var (
 	startedWithoutSIGINT = signal.Ignored(syscall.SIGINT)
 )
 
-// Supervise must be the first call in main. If this process was started as a supervisor, it does that work and exits.
+// Supervise must be called before the program does anything else. If this process was started as a supervisor, it
+// does that work and exits.
 func Supervise() {
 	var s setup
 	if len(os.Args) < 5 || os.Args[1] != supervisorFlag || json.Unmarshal([]byte(os.Args[2]), &s) != nil {

@@ -10,19 +10,19 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/coordd/coordd"
 	"github.com/coordd/coordd/docs"
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
-var citation = regexp.MustCompile(`\bdocs/[\w-]+\.md(#[\w-]+)?`)
+var citation = lazy.Regexp(`\bdocs/[\w-]+\.md(#[\w-]+)?`)
 
 // Cited returns the first citation in a message that the manual has, or "". A user's key may only look like one.
 func Cited(message string) string {
-	for _, c := range citation.FindAllString(message, -1) {
+	for _, c := range citation().FindAllString(message, -1) {
 		if _, err := Read(c); err == nil {
 			return c
 		}

@@ -1,15 +1,16 @@
 package manual
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 var (
-	heading     = regexp.MustCompile(`^(#+) (.*\S)`)
-	punctuation = regexp.MustCompile(`[^\w -]`)
-	link        = regexp.MustCompile(`\]\(([^):]+)\)`)
+	heading     = lazy.Regexp(`^(#+) (.*\S)`)
+	punctuation = lazy.Regexp(`[^\w -]`)
+	link        = lazy.Regexp(`\]\(([^):]+)\)`)
 )
 
 // page is a parsed page of the manual.
@@ -33,8 +34,8 @@ func parse(text string) page {
 		if strings.HasPrefix(strings.TrimSpace(line), "```") {
 			inCode = !inCode
 		}
-		if m := heading.FindStringSubmatch(line); m != nil && !inCode {
-			anchor := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[2]), ""), " ", "-")
+		if m := heading().FindStringSubmatch(line); m != nil && !inCode {
+			anchor := strings.ReplaceAll(punctuation().ReplaceAllString(strings.ToLower(m[2]), ""), " ", "-")
 			p.sections = append(p.sections, section{
 				level:  len(m[1]),
 				title:  m[2],

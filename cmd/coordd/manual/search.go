@@ -29,7 +29,7 @@ func Contents() []Group {
 	for row := range strings.Lines(table) {
 		task, pages, _ := strings.Cut(strings.TrimPrefix(row, "|"), "|")
 		g := Group{Task: strings.Trim(task, " *")}
-		for _, m := range link.FindAllStringSubmatch(pages, -1) {
+		for _, m := range link().FindAllStringSubmatch(pages, -1) {
 			name, inDocs := strings.CutPrefix(strings.TrimSuffix(m[1], ".md"), "docs/")
 			if text, err := file(name); err == nil && inDocs {
 				g.Pages = append(g.Pages, Entry{name, parse(text).sections[0].title})

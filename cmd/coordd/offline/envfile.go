@@ -3,7 +3,6 @@ package offline
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/cmd/coordd/cli"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/userfile"
 )
 
@@ -26,23 +26,26 @@ func readEnvFile(cmd *cobra.Command, path string) ([]string, error) {
 // envEnd matches the end of a line. For systemd, CRLF is two of them.
 const envEnd = `(?:[\r\n]|$)`
 
+// envQuotedSyntax is the pattern of a quoted part of a value.
+const envQuotedSyntax = `(?s)'[^']*'|"(?:\\.|[^"\\])*"`
+
 // The part of the syntax of an EnvironmentFile that the versions of systemd read alike.
 var (
 	// envAssignment matches a name, and a value that has quoted parts and then a plain one.
-	envAssignment = regexp.MustCompile(`(?s)^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*` +
-		`((?:(?:` + envQuoted.String() + `)[ \t]*)*)` +
+	envAssignment = lazy.Regexp(`(?s)^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*` +
+		`((?:(?:` + envQuotedSyntax + `)[ \t]*)*)` +
 		`((?:\\.|[^\\'" \t\r\n])(?:[ \t]*(?:\\.|[^\\ \t\r\n]))*)?[ \t]*` + envEnd)
-	envQuoted = regexp.MustCompile(`(?s)'[^']*'|"(?:\\.|[^"\\])*"`)
+	envQuoted = lazy.Regexp(envQuotedSyntax)
 	// envComment matches a comment or an empty line. Before systemd 254, a final backslash continues a comment, so the
 	// next line must be another one, or empty.
-	envComment = regexp.MustCompile(`^[ \t]*` +
+	envComment = lazy.Regexp(`^[ \t]*` +
 		`(?:[#;](?:[^\\\r\n]|\\[^\r\n]|\\[\r\n][ \t]*[#;])*(?:\\[\r\n][ \t]*|\\$)?)?` + envEnd)
 	// envMarkedComment matches a comment behind a byte order mark, which systemd skips if it has no equals sign.
-	envMarkedComment = regexp.MustCompile(`^\x{feff}(?:#[^=\r\n]*)?` + envEnd)
+	envMarkedComment = lazy.Regexp(`^\x{feff}(?:#[^=\r\n]*)?` + envEnd)
 
-	envRemark   = regexp.MustCompile(`[ \t]#`)
-	envEscape   = regexp.MustCompile(`\\[\r\n]|\\(.)`)
-	envInQuotes = regexp.MustCompile("\\\\\n|\\\\([\"\\\\`$])")
+	envRemark   = lazy.Regexp(`[ \t]#`)
+	envEscape   = lazy.Regexp(`\\[\r\n]|\\(.)`)
+	envInQuotes = lazy.Regexp("\\\\\n|\\\\([\"\\\\`$])")
 )
 
 // parseEnvFile returns the variables in an EnvironmentFile of systemd, in the form of os.Environ. The last line for a
@@ -54,12 +57,12 @@ func parseEnvFile(path, text string, warn func(doubt string)) ([]string, error) 
 	all := map[string]string{}
 	for line := 1; text != ""; {
 		place := fmt.Sprintf("line %d of %s ", line, path)
-		read := envComment.FindString(text) + envMarkedComment.FindString(text)
-		if v := envAssignment.FindStringSubmatch(text); v != nil && utf8.ValidString(v[0]) {
+		read := envComment().FindString(text) + envMarkedComment().FindString(text)
+		if v := envAssignment().FindStringSubmatch(text); v != nil && utf8.ValidString(v[0]) {
 			name, quoted, plain := v[1], v[2], v[3]
 			read = v[0]
 			all[name] = name + "=" + envValue(quoted, plain)
-			if envRemark.MatchString(envQuoted.ReplaceAllString(read, "")) {
+			if envRemark().MatchString(envQuoted().ReplaceAllString(read, "")) {
 				warn(place + "has a # that becomes part of the value: move a comment to its own line, or quote the value")
 			}
 			if shellExpands(quoted, plain) {
@@ -95,20 +98,20 @@ func envFault(text string) string {
 
 // envValue returns the value that consists of some quoted parts and a plain one.
 func envValue(quotedParts, plain string) (value string) {
-	for _, quoted := range envQuoted.FindAllString(quotedParts, -1) {
+	for _, quoted := range envQuoted().FindAllString(quotedParts, -1) {
 		if inner := quoted[1 : len(quoted)-1]; quoted[0] == '"' {
-			value += envInQuotes.ReplaceAllString(inner, "$1")
+			value += envInQuotes().ReplaceAllString(inner, "$1")
 		} else {
 			value += inner
 		}
 	}
-	return value + envEscape.ReplaceAllString(plain, "$1")
+	return value + envEscape().ReplaceAllString(plain, "$1")
 }
 
 // shellExpands reports whether a shell would expand a part of the value that [envValue] returns.
 func shellExpands(quotedParts, plain string) bool {
-	parts := slices.DeleteFunc(envQuoted.FindAllString(quotedParts, -1), func(q string) bool { return q[0] == '\'' })
+	parts := slices.DeleteFunc(envQuoted().FindAllString(quotedParts, -1), func(q string) bool { return q[0] == '\'' })
 	return slices.ContainsFunc(append(parts, plain), func(part string) bool {
-		return expansion.MatchString(envEscape.ReplaceAllString(part, " "))
+		return expansion().MatchString(envEscape().ReplaceAllString(part, " "))
 	})
 }

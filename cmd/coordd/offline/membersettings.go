@@ -3,7 +3,6 @@ package offline
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // memberSettings are the flags by which a command reads the settings of a member, as the server does.
@@ -160,7 +160,7 @@ func (in invocation) value(flag string) (text string, set bool) {
 }
 
 // bucketVariable matches the variables that decide how a process reaches a bucket: its keys, proxy and CAs.
-var bucketVariable = regexp.MustCompile(`^(AWS_.*|SSL_CERT_(FILE|DIR)|(?i:(HTTPS?|NO)_PROXY))$`)
+var bucketVariable = lazy.Regexp(`^(AWS_.*|SSL_CERT_(FILE|DIR)|(?i:(HTTPS?|NO)_PROXY))$`)
 
 var proxyVariables = []string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"}
 
@@ -178,7 +178,7 @@ var displaced = map[string][]string{
 func (in invocation) exportForBucket() {
 	own := map[string]string{}
 	for _, v := range in.environ {
-		if name, value, _ := strings.Cut(v, "="); bucketVariable.MatchString(name) {
+		if name, value, _ := strings.Cut(v, "="); bucketVariable().MatchString(name) {
 			own[name] = value
 		}
 	}
@@ -197,7 +197,7 @@ func (in invocation) exportForBucket() {
 // unsetForBucket removes all variables for a bucket from this process.
 func unsetForBucket() {
 	for _, v := range os.Environ() {
-		if name, _, _ := strings.Cut(v, "="); bucketVariable.MatchString(name) {
+		if name, _, _ := strings.Cut(v, "="); bucketVariable().MatchString(name) {
 			// The name is valid.
 			_ = os.Unsetenv(name)
 		}

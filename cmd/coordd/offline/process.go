@@ -14,13 +14,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
 
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/spelling"
 	"github.com/coordd/coordd/pkg/userfile"
 )
@@ -74,7 +74,7 @@ func memberPIDs() (pids []string) {
 }
 
 // userIDs matches the real, the effective and the saved user id in the status of a process.
-var userIDs = regexp.MustCompile(`(?m)^Uid:\t(\d+)\t(\d+)\t(\d+)`)
+var userIDs = lazy.Regexp(`(?m)^Uid:\t(\d+)\t(\d+)\t(\d+)`)
 
 func readProcess(pid int) (*process, error) {
 	p := &process{pid: pid}
@@ -89,7 +89,7 @@ func readProcess(pid int) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids := userIDs.FindStringSubmatch(string(status))
+	ids := userIDs().FindStringSubmatch(string(status))
 	if ids == nil {
 		return nil, errors.New("the system does not show the user of the process")
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,10 +14,11 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // expansion matches the beginning of a variable or a command that a shell would replace.
-var expansion = regexp.MustCompile("\\$[{(]\\w*[})]?|\\$[A-Za-z_]\\w*|`")
+var expansion = lazy.Regexp("\\$[{(]\\w*[})]?|\\$[A-Za-z_]\\w*|`")
 
 // usedSettings returns the settings on which the commands act, by their flags. It omits those that a flag of
 // the command replaces.
@@ -55,7 +55,7 @@ func checkExpanded(cmd *cobra.Command, c *embed.Config, flags ...string) error {
 	}
 	used := usedSettings(cmd, c)
 	for _, flag := range flags {
-		variable := expansion.FindString(used[flag])
+		variable := expansion().FindString(used[flag])
 		if variable == "" {
 			continue
 		}
@@ -77,22 +77,25 @@ func checkExpanded(cmd *cobra.Command, c *embed.Config, flags ...string) error {
 // daemonArgs is the variable whose words Debian's unit for etcd passes to the member as flags.
 const daemonArgs = "DAEMON_ARGS"
 
+// argQuotedSyntax is the pattern of an escaped character or a quoted part of an argument.
+const argQuotedSyntax = `(?s)\\.|'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"`
+
 // The syntax by which systemd splits a variable in a command line.
 var (
-	argQuoted  = regexp.MustCompile(`(?s)\\.|'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"`)
-	argWord    = regexp.MustCompile(`(?:` + argQuoted.String() + `|\S)+`)
-	argEscaped = regexp.MustCompile(`(?s)\\(.)`)
+	argQuoted  = lazy.Regexp(argQuotedSyntax)
+	argWord    = lazy.Regexp(`(?:` + argQuotedSyntax + `|\S)+`)
+	argEscaped = lazy.Regexp(`(?s)\\(.)`)
 )
 
 // wordsOf returns the arguments that a unit makes of the value of a variable.
 func wordsOf(value string) []string {
-	words := argWord.FindAllString(value, -1)
+	words := argWord().FindAllString(value, -1)
 	for i, word := range words {
-		words[i] = argQuoted.ReplaceAllStringFunc(word, func(part string) string {
+		words[i] = argQuoted().ReplaceAllStringFunc(word, func(part string) string {
 			if part[0] != '\\' {
 				part = part[1 : len(part)-1]
 			}
-			return argEscaped.ReplaceAllString(part, "$1")
+			return argEscaped().ReplaceAllString(part, "$1")
 		})
 	}
 	return words

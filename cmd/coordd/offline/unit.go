@@ -9,13 +9,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/cmd/coordd/cli"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/pkg/lazy"
 	"github.com/coordd/coordd/pkg/userfile"
 )
 
@@ -76,7 +76,7 @@ func (u unit) complete(in *invocation) {
 }
 
 // unitSetting matches the lines of a unit that may change the settings of its member.
-var unitSetting = regexp.MustCompile(`(?m)^\s*((EnvironmentFile|ExecStart|WorkingDirectory)\s*=|` +
+var unitSetting = lazy.Regexp(`(?m)^\s*((EnvironmentFile|ExecStart|WorkingDirectory)\s*=|` +
 	`Environment\s*=(.*\\\r?\n)*.*(COORDD_|ETCD_|AWS_|SSL_|(?i:_proxy)))`)
 
 // warnOfChanges warns if the member may get other settings than the commands read, because an operator has changed the
@@ -89,7 +89,7 @@ func (u unit) warnOfChanges(cmd *cobra.Command) {
 		paths = append(paths, dropIns...)
 	}
 	for _, path := range paths {
-		if content, err := userfile.Read(path); err == nil && unitSetting.Match(content) {
+		if content, err := userfile.Read(path); err == nil && unitSetting().Match(content) {
 			cli.Warn(cmd, fmt.Sprintf("%s may change the member's settings, but this command reads only %s: "+
 				"check the directories and addresses, or move those settings to that file", path, u.envFile()))
 		}

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/coordd/coordd/pkg/keytext"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 const (
@@ -22,14 +22,14 @@ const (
 )
 
 // usesArguments matches a shell command that may read its arguments.
-var usesArguments = regexp.MustCompile(`\$\{?[1-9@*]|\bfor\s+\w+\s*(;|\sdo\b)`)
+var usesArguments = lazy.Regexp(`\$\{?[1-9@*]|\bfor\s+\w+\s*(;|\sdo\b)`)
 
 // checkCommands returns an error if the check or the reload cannot work.
 func (c Config) checkCommands() error {
 	switch {
 	case c.Check == "" && c.CheckDir != "":
 		return errors.New("--check-dir has no effect without --check")
-	case c.Check != "" && !usesArguments.MatchString(c.Check):
+	case c.Check != "" && !usesArguments().MatchString(c.Check):
 		return errors.New(`--check does not use "$1", so it would test the old files: ` +
 			`write it in single quotes, as in --check 'haproxy -c -f "$1"', ` +
 			`or --check-dir /etc/nginx --check 'nginx -t -c "$1/nginx.conf"'`)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client/cache"
 	"github.com/coordd/coordd/cmd/coordd/probe"
 	"github.com/coordd/coordd/pkg/clock"
+	"github.com/coordd/coordd/pkg/lazy"
 )
 
 // NamePrefix begins the name of each variable that the operator has not exported. No loader or interpreter reads such a
@@ -37,10 +37,10 @@ const (
 )
 
 var (
-	notInName = regexp.MustCompile(`[^A-Za-z0-9_]`)
-	validName = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
+	notInName = lazy.Regexp(`[^A-Za-z0-9_]`)
+	validName = lazy.Regexp(`^[A-Z_][A-Z0-9_]*$`)
 	// reserved matches well-known variables that load code, and our own. It only catches an operator's mistakes.
-	reserved = regexp.MustCompile(`^((LD|DYLD|BASH|COORDD|ETCDCTL)_.*|PATH|PATHEXT|COMSPEC|HOME|SHELL|SHELLOPTS|BASHOPTS|IFS|PS4|ZDOTDIR|` +
+	reserved = lazy.Regexp(`^((LD|DYLD|BASH|COORDD|ETCDCTL)_.*|PATH|PATHEXT|COMSPEC|HOME|SHELL|SHELLOPTS|BASHOPTS|IFS|PS4|ZDOTDIR|` +
 		`GCONV_PATH|GLIBC_TUNABLES|OPENSSL_(CONF|MODULES|ENGINES)|NODE_(OPTIONS|PATH)|PYTHON(PATH|HOME|STARTUP|USERBASE|WARNINGS)|` +
 		`CLASSPATH|JAVA_(HOME|OPTS|TOOL_OPTIONS)|(JDK)?_JAVA_OPTIONS|PERL5?(LIB|OPT)|RUBY(LIB|OPT)|GEM_(HOME|PATH)|` +
 		`PHPRC|PHP_INI_SCAN_DIR|LUA_(INIT|C?PATH)|DOTNET_STARTUP_HOOKS|ENV)$`)
@@ -57,9 +57,9 @@ type Variables struct {
 // CheckExport returns an error if a key must not set the variable with a name, or cannot.
 func CheckExport(name string) error {
 	switch {
-	case !validName.MatchString(name):
+	case !validName().MatchString(name):
 		return errors.New("want the name of a variable in upper case, such as DB_URL for the key db/url")
-	case reserved.MatchString(name):
+	case reserved().MatchString(name):
 		return fmt.Errorf("whoever can write the key could run code as the service, or misuse its credentials; "+
 			"the key is available as %s%s", NamePrefix, name)
 	}
@@ -72,7 +72,7 @@ func (v Variables) of(pairs []*kvpb.KeyValue) (variables []string, err error) {
 	keys := map[string][]byte{}
 	size := 0
 	for _, kv := range pairs {
-		name := strings.ToUpper(notInName.ReplaceAllString(string(kv.Key[len(v.Prefix):]), "_"))
+		name := strings.ToUpper(notInName().ReplaceAllString(string(kv.Key[len(v.Prefix):]), "_"))
 		if name == "" {
 			continue // tools that show folders create such a key
 		}
