@@ -24,8 +24,8 @@ import (
 // environment variables and a file, and change its fields before [Start]. The zero Config is not
 // valid, because many fields need a value.
 //
-// The fields before Logger belong to flags, which "coordd --help" describes. The fields from Logger on can only be set
-// in Go. Fields without an effect exist for flags of etcd.
+// The fields before Logger belong to flags, which "coordd --help-all" describes. The fields from Logger on can only be
+// set in Go. Fields without an effect exist for flags of etcd.
 //
 // Config has a field for each setting. A table (table.go) connects each field with a flag, an
 // environment variable, a key in the configuration file, and a help text. Names and defaults are

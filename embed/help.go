@@ -40,9 +40,9 @@ Other:
   --version
       print the version
   --help
-      print this text
+      print the commands and the most common flags; under the name etcd, print this text
   --help-all
-      print this text also on a terminal, where --help prints a summary
+      print this text
 
 A flag --some-flag can also be set with the environment variable ETCD_SOME_FLAG or COORDD_SOME_FLAG.
 `)

@@ -35,7 +35,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 		if args[0] == "restore" || args[0] == "recover" {
 			return fail(stderr, fmt.Errorf("%q is not a valid flag or command; %s", args[0], waysToRestore))
 		}
-		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help for the flags of the server", args[0], cli.Similar(root, args[0])))
+		return fail(stderr, fmt.Errorf("%q is not a valid flag or command%s; run coordd help for the commands, or coordd --help-all for the flags of the server", args[0], cli.Similar(root, args[0])))
 	}
 	err := root.ExecuteContext(ctx)
 	if code, ok := errors.AsType[exitCode](err); ok {
@@ -118,7 +118,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "coordd",
 		Short:         "A coordination store that speaks etcd's v3 API",
-		Long:          "coordd is a coordination store that speaks etcd's v3 API.\nWithout a command, it runs a member of a cluster; coordd --help lists the flags.\nWhere a message cites docs/…, coordd manual prints that page.",
+		Long:          "coordd is a coordination store that speaks etcd's v3 API.\nWithout a command, it runs a member of a cluster; coordd --help-all lists the flags.\nThe commands share the flags that coordd help connection lists.\nWhere a message cites docs/…, coordd manual prints that page.",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
@@ -145,7 +145,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 		}
 		root.AddCommand(c)
 	}
-	root.AddCommand(newManual(), ctl.NewCompletion("coordd"), &cobra.Command{
+	root.AddCommand(newManual(), newConnectionTopic(), ctl.NewCompletion("coordd"), &cobra.Command{
 		Use:   "version",
 		Short: "Print the versions",
 		Args:  cobra.NoArgs,

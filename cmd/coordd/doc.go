@@ -22,10 +22,15 @@
 //
 // The files of a member's settings may have a byte order mark, UTF-16 or Windows line ends, and may be pipes.
 //
+// # Help
+//
+// --help is one screen, and --help-all adds all flags of a member. Under the name etcd, --help has them, too. The help
+// of a sub-command has only its own flags, and refers to "coordd help connection" for the shared ones.
+//
 // # Terminals
 //
-// On a terminal, --help is one screen, --version names coordd first, and the log is plain text unless
-// a format was chosen. Other outputs, and all under the name etcd, keep the form that tools parse.
+// On a terminal, --version names coordd first, and the log is plain text unless a format was chosen. Other outputs,
+// and all under the name etcd, keep the form that tools parse.
 //
 // # Exit codes of the server
 //

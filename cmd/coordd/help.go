@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -41,37 +40,7 @@ func groupByTask(root *cobra.Command) {
 	}
 }
 
-// waysToStart is the beginning of coordd --help.
-const waysToStart = `Usage:
-  coordd [flags]        run one member of a cluster
-  coordd help           list the other commands: get, put, watch, …
-  coordd manual         read the manual, which messages cite as docs/…
-  coordd doctor         find out what is wrong, and what to do next
-  coordd help rebuild   restore a cluster after a disaster, or to a point in time
-
-To try things out, run three members on this machine:
-  coordd cluster
-
-For a secure cluster, create a secret, copy it to three machines, and start a member on each:
-  coordd secret new cluster.secret
-  coordd --secret-file cluster.secret --expect 3 --join m1:2380,m2:2380,m3:2380 --data-dir /var/lib/coordd
-
-      --secret-file     file from which members derive their certificates; enables TLS and authentication
-      --expect          number of initial members, which bootstrap the cluster
-      --join            peer addresses of the members
-      --data-dir        directory for the data of this member
-
-In place of etcd, keep its flags, variables or --config-file. This example has neither TLS nor authentication:
-  coordd --name m1 --data-dir /var/lib/coordd \
-    --listen-client-urls http://10.0.0.1:2379 --advertise-client-urls http://10.0.0.1:2379 \
-    --listen-peer-urls http://10.0.0.1:2380 --initial-advertise-peer-urls http://10.0.0.1:2380 \
-    --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380
-
-All flags follow, with their defaults.
-`
-
-// shortHelp is coordd --help on a terminal, around the list of the commands. All of it fits on a screen of 24 lines
-// and 80 columns.
+// shortHelp is coordd --help, around the list of the commands. All of it fits on a screen of 24 lines and 80 columns.
 const shortHelp = `coordd is a coordination store that speaks etcd's v3 API.
 
 coordd cluster                    try it out: run three members on this machine
@@ -80,34 +49,44 @@ coordd [flags]                    run one member, with etcd's flags or these:
   --join m1:2380,m2:2380,m3:2380    peer addresses of the members
   --expect 3                        number of initial members
   --secret-file FILE                turn on TLS and authentication
+  --backup-url s3://BUCKET/PREFIX   back up continuously
   --config-file FILE                read all settings from a YAML file
-coordd COMMAND [--endpoints HOST:2379] [--credentials DIR] [-w json]
-%s
-coordd help [COMMAND]             describe all commands, or one
 coordd --help-all                 list all flags of a member
+coordd COMMAND [--endpoints HOST:2379] [--credentials DIR] [-w json]
+%scoordd help [COMMAND]             describe all commands, or one
+`
+
+// connectionHelp is coordd help connection, around the list of the flags.
+const connectionHelp = `All commands that connect to a cluster take these flags:
+
+%s
+These flags can also be set with environment variables, such as COORDD_ENDPOINTS or ETCDCTL_ENDPOINTS.
+A flag on the command line takes precedence.
 `
 
 // waysToRestore is the advice for coordd restore.
 const waysToRestore = "to restore a cluster, run coordd rebuild on one machine and coordd rejoin on the others, " +
 	"or coordd cluster restore for a local one; coordd revert undoes writes, and coordd backup open shows a backup"
 
-// helpOnScreen prints the short help, and returns the exit code.
-func helpOnScreen(stdout, stderr io.Writer) int {
+// help prints the short help, followed by all flags of a member if all is set. It returns the exit code.
+func help(stdout, stderr io.Writer, all bool) int {
 	var commands strings.Builder
 	for _, task := range tasks {
 		fmt.Fprintf(&commands, "  %-10s%s\n", task.label+":", task.commands)
 	}
-	if _, err := fmt.Fprintf(stdout, shortHelp, &commands); err != nil {
+	_, err := fmt.Fprintf(stdout, shortHelp, &commands)
+	if err == nil && all {
+		err = embed.WriteHelp(stdout)
+	}
+	if err != nil {
 		return fail(stderr, err)
 	}
 	return 0
 }
 
-// help prints the usual ways to start and the flags of the server, and returns the exit code.
-func help(stdout, stderr io.Writer) int {
-	_, err := io.WriteString(stdout, waysToStart)
-	if err := errors.Join(err, embed.WriteHelp(stdout)); err != nil {
-		return fail(stderr, err)
-	}
-	return 0
+// newConnectionTopic returns the topic of coordd help connection. It is hidden, because it is no command.
+func newConnectionTopic() *cobra.Command {
+	topic := &cobra.Command{Use: "connection", Hidden: true}
+	topic.SetHelpFunc(func(c *cobra.Command, _ []string) { c.Printf(connectionHelp, connectionFlags().FlagUsages()) })
+	return topic
 }

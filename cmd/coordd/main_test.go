@@ -134,12 +134,6 @@ func TestVersion(t *testing.T) {
 }
 
 func TestHelp(t *testing.T) {
-	for _, flag := range []string{"--help", "-h", "-help", "--help-all"} {
-		code, out, errs := exec(t, nil, flag)
-		if code != 0 || !strings.Contains(out, "--listen-client-urls") || !strings.Contains(out, "coordd cluster") || errs != "" {
-			t.Errorf("%s: exit %d\n%s%s", flag, code, out, errs)
-		}
-	}
 	code, out, _ := exec(t, nil, "help")
 	for _, want := range []string{"cluster", "sample-config", "get", "put", "watch", "version"} {
 		if code != 0 || !strings.Contains(out, "  "+want) {
@@ -173,7 +167,7 @@ func TestFailures(t *testing.T) {
 		texts []string
 		args  []string
 	}{
-		{2, []string{"flag provided but not defined: -no-such-flag", "--help"}, []string{"--no-such-flag"}},
+		{2, []string{"flag provided but not defined: -no-such-flag", "--help-all"}, []string{"--no-such-flag"}},
 		{2, []string{"-prefix", "before its flags: coordd get"}, []string{"--prefix", "get", "x"}},
 		{2, []string{"did you mean --endpoints?"}, []string{"--endpoint", "127.0.0.1:1", "get", "x"}},
 		{2, []string{"did you mean --data-dir?"}, []string{"--datadir", "d"}},

@@ -32,10 +32,10 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 	loaded, err := embed.Load(args, environ)
 	_, isUsage := errors.AsType[*embed.UsageError](err)
 	switch {
-	case errors.Is(err, flag.ErrHelp) && toPerson(stdout):
-		return helpOnScreen(stdout, stderr)
-	case errors.Is(err, flag.ErrHelp), errtext.UnknownFlag(err) == "help-all":
-		return help(stdout, stderr)
+	case errors.Is(err, flag.ErrHelp):
+		return help(stdout, stderr, name == "etcd") // etcd --help lists all flags
+	case errtext.UnknownFlag(err) == "help-all":
+		return help(stdout, stderr, true)
 	case isUsage:
 		fmt.Fprintf(stderr, "coordd: %s; %s\n", oneLine(err), usageHint(args, err)) // there is no other place to report an error
 		return 2
@@ -97,7 +97,7 @@ func serve(ctx context.Context, name string, args, environ []string, stdout, std
 func usageHint(args []string, err error) string {
 	known := pflag.NewFlagSet("", pflag.ContinueOnError)
 	known.AddGoFlagSet(embed.Flags())
-	hint := "--help lists the flags"
+	hint := "--help-all lists the flags"
 	for _, c := range ctl.Commands() {
 		if slices.Contains(args, c.Name()) {
 			known = connectionFlags()

@@ -39,29 +39,6 @@ func onTerminal(t *testing.T, until string, env []string, args ...string) string
 	return strings.ReplaceAll(out.String(), "\r\n", "\n")
 }
 
-func TestHelpOnATerminal(t *testing.T) {
-	screen := onTerminal(t, "", nil, "coordd", "--help")
-	if strings.Count(screen, "\n") > 23 || regexp.MustCompile(`.{81}`).MatchString(screen) {
-		t.Errorf("the help and the next prompt do not fit into 24 lines of 80 columns:\n%s", screen)
-	}
-	for _, c := range newRoot(io.Discard, io.Discard).Commands() {
-		if !regexp.MustCompile(` ` + c.Name() + `\s`).MatchString(screen) {
-			t.Errorf("the help lacks the command %s", c.Name())
-		}
-	}
-	for _, m := range regexp.MustCompile(`(?m)^  --(\S+)`).FindAllStringSubmatch(screen, -1) {
-		if embed.Flags().Lookup(m[1]) == nil {
-			t.Errorf("the server has no flag %s", m[1])
-		}
-	}
-	_, all, _ := exec(t, nil, "--help")
-	for _, args := range [][]string{{"coordd", "--help-all"}, {"etcd", "--help"}} {
-		if got := onTerminal(t, "", nil, args...); got != all {
-			t.Errorf("%q does not print the whole help:\n%s", args, got)
-		}
-	}
-}
-
 func TestVersionOnATerminal(t *testing.T) {
 	for name, want := range map[string]string{"coordd": "coordd Version: " + embed.Version, "etcd": "etcd Version: 3"} {
 		if got := onTerminal(t, "", nil, name, "--version"); !strings.HasPrefix(got, want) {

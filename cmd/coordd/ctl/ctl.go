@@ -105,7 +105,7 @@ const onlyFiles = "only files"
 
 // offline makes c a command that uses only files.
 func (s *settings) offline(c *cobra.Command) *cobra.Command {
-	c.Annotations = map[string]string{onlyFiles: ""}
+	c.Annotations = map[string]string{onlyFiles: "true"}
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.fromEnvironment(cmd.Flags()) }
 	return c
 }
@@ -121,9 +121,6 @@ func prepare(c *cobra.Command) {
 	c.SilenceUsage = true
 	c.DisableFlagsInUseLine = true
 	c.SetUsageTemplate(usage)
-	if _, ok := c.Annotations[onlyFiles]; ok {
-		c.SetUsageTemplate(usageOffline)
-	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if c.Name() == "open" && c.Flags().NArg() > 1 {
 			return cli.WithExit(cli.ExitArguments, cli.Advise(err, "write -- between the source and the command"))
@@ -135,24 +132,8 @@ func prepare(c *cobra.Command) {
 	}
 }
 
-// usage is a template for cobra that lists the command's own flags before the shared ones.
-const usage = usageOwn + `
-
-Connection and output:
-{{if .PersistentFlags.HasAvailableFlags}}{{.PersistentFlags.FlagUsages | trimTrailingWhitespaces}}{{else}}{{.InheritedFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}
-
-These flags can also be set with environment variables, such as COORDD_ENDPOINTS or ETCDCTL_ENDPOINTS.
-A flag on the command line takes precedence.
-`
-
-// usageOffline is the template for commands that use only files.
-const usageOffline = usageOwn + `
-
-Output:
-  -w, --write-out string   output format: simple, json, fields or table (default "simple")
-`
-
-const usageOwn = `Usage:
+// usage is a template for cobra that lists the command's own flags, and says where the shared ones are listed.
+const usage = `Usage:
   {{if .Runnable}}{{.UseLine}}{{else}}{{.CommandPath}} COMMAND{{end}}{{if .HasExample}}
 
 Examples:
@@ -162,7 +143,14 @@ Commands:{{range .Commands}}{{if .IsAvailableCommand}}
   {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}{{end}}{{if .LocalNonPersistentFlags.HasAvailableFlags}}
 
 Flags:
-{{.LocalNonPersistentFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}`
+{{.LocalNonPersistentFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}
+
+{{if and (.Flag "endpoints") (not (index .Annotations "` + onlyFiles + `")) -}}
+For --endpoints, -w json and the other shared flags, see coordd help connection.
+{{else -}}
+Output:
+  -w, --write-out string   output format: simple, json, fields or table (default "simple")
+{{end}}`
 
 // register adds the shared flags to f.
 func (s *settings) register(f *pflag.FlagSet) {

@@ -134,7 +134,7 @@ func TestSnapshotFromFollower(t *testing.T) {
 // continue on the directories of both. keeps is true if the tool keeps the revision of the
 // snapshot.
 func withEachTool(t *testing.T, test func(t *testing.T, tool string, keeps bool)) {
-	t.Run("own", func(t *testing.T) { test(t, target.Etcdutl(t), target.IsEtcd()) })
+	t.Run("own", func(t *testing.T) { test(t, target.Program(t, "etcdutl"), target.IsEtcd()) })
 	if !target.IsEtcd() {
 		t.Run("etcd", func(t *testing.T) { test(t, testenv.Etcd(t, "3.7", "etcdutl"), true) })
 	}
@@ -228,7 +228,7 @@ func restoreThree(t *testing.T, tool string, _ bool) {
 // compacted.
 func TestRestoreTellsWatchers(t *testing.T) {
 	target.SkipEtcd(t, "it repeats revisions after a restore")
-	tool := target.Etcdutl(t)
+	tool := target.Program(t, "etcdutl")
 	_, a := one(t)
 	for range 10 {
 		target.Must(t, put(a, "k", []byte("v")))

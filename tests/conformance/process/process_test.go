@@ -61,10 +61,10 @@ func TestVersionFlag(t *testing.T) {
 	}
 }
 
-// --help lists the flags and exits 0.
+// etcd --help lists the flags and exits 0.
 func TestHelpFlag(t *testing.T) {
 	for _, f := range []string{"--help", "-h"} {
-		code, out := target.Exec(t, 10*time.Second, nil, f)
+		code, out := target.ExecProgram(t, 10*time.Second, target.Program(t, "etcd"), nil, f)
 		for _, want := range []string{"--name", "--data-dir", "--listen-client-urls", "--initial-cluster", "--quota-backend-bytes", "--auto-compaction-mode"} {
 			if code != 0 || !strings.Contains(out, want) {
 				t.Errorf("%s: exit %d, no %s", f, code, want)

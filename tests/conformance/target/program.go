@@ -39,14 +39,14 @@ func server(t testing.TB) string {
 	return cluster.Program(t)
 }
 
-// Etcdutl returns the path of the etcdutl that belongs to the server. For coordd, that is a link
-// to coordd with this name.
-func Etcdutl(t testing.TB) string {
+// Program returns the path of the program with this name, such as etcdutl, that belongs to the server. For coordd, that
+// is a link to coordd with the name.
+func Program(t testing.TB, name string) string {
 	t.Helper()
 	if IsEtcd() {
-		return testenv.Etcd(t, os.Getenv(etcdVariable), "etcdutl")
+		return testenv.Etcd(t, os.Getenv(etcdVariable), name)
 	}
-	link := filepath.Join(t.TempDir(), "etcdutl")
+	link := filepath.Join(t.TempDir(), name)
 	Must(t, os.Symlink(server(t), link))
 	return link
 }
