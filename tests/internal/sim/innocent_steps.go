@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/archive"
+	"github.com/coordd/coordd/cluster/restored"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
@@ -189,7 +190,8 @@ func (u *innocent) recoverOne(x *installation) {
 	}
 	u.announce(x, "is recovered from %s", survivor.title)
 	origin, lost := survivor.running().Origin(), slices.DeleteFunc(x.voters(), func(h *host) bool { return h == survivor })
-	if survivor.reads {
+	fromReplica := survivor.reads
+	if fromReplica {
 		u.reached(recoveredFromReplica)
 		survivor.reads, lost = false, lost[1:]
 	}
@@ -203,7 +205,19 @@ func (u *innocent) recoverOne(x *installation) {
 			u.addMember(x, u.newHost(old.title, old.url))
 		}
 	}
+	if fromReplica && u.check() {
+		u.giveUpMissing(x)
+	}
 	u.updateSettings(x)
+}
+
+// giveUpMissing runs coordd member remove --missing. Until then, the cluster claims the address of each former voter.
+func (u *innocent) giveUpMissing(x *installation) {
+	u.call(x, "give up the missing voters", func(ctx context.Context, n *server.Node) error {
+		_, err := n.MemberRemove(ctx, restored.EndID)
+		return err
+	})
+	time.Sleep(5 * time.Second) // a series of calls that has begun lasts two election timeouts
 }
 
 func (u *innocent) addReplica(x *installation) {
