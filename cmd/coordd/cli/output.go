@@ -7,6 +7,7 @@ package cli
 // the output of a command with the annotation [RawInPipes] unless it goes to a terminal.
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -60,11 +61,24 @@ type Response interface {
 	GetHeader() *rpcpb.ResponseHeader
 }
 
-// Lines collects the text of a response, so that it is written at once.
+// Lines collects the text of a response, so that it is written at once. Only a list of pairs is written in pieces.
 type Lines struct {
-	strings.Builder
+	bytes.Buffer
 	Hex bool
 	raw bool
+	out io.Writer
+	err error // the first error of out
+}
+
+// flush writes the collected text if it has at least that many bytes.
+func (l *Lines) flush(least int) {
+	if l.Len() < least {
+		return
+	}
+	if l.err == nil {
+		_, l.err = l.out.Write(l.Bytes())
+	}
+	l.Reset()
 }
 
 // Line adds a line, in which the arguments are printable.
@@ -126,14 +140,27 @@ func (l *Lines) ID(name string, value uint64) {
 
 // Text returns bytes as a string, or as \xNN with --hex.
 func (l *Lines) Text(b []byte) string {
+	return string(l.appendText(make([]byte, 0, l.textSize(b)), b))
+}
+
+// appendText appends what [Lines.Text] returns.
+func (l *Lines) appendText(text, b []byte) []byte {
 	if !l.Hex {
-		return string(b)
+		return append(text, b...)
 	}
-	var out strings.Builder
+	const digits = "0123456789abcdef"
 	for _, c := range b {
-		fmt.Fprintf(&out, `\x%02x`, c)
+		text = append(text, '\\', 'x', digits[c>>4], digits[c&15])
 	}
-	return out.String()
+	return text
+}
+
+// textSize returns the length of what [Lines.Text] returns.
+func (l *Lines) textSize(b []byte) int {
+	if l.Hex {
+		return len(`\xNN`) * len(b)
+	}
+	return len(b)
 }
 
 // Quoted returns bytes as a quoted string, also with --hex.
@@ -144,14 +171,12 @@ func (p *Printer) Show(v View) error {
 	if m, ok := v.Message.(Response); ok {
 		HideLeader(m.GetHeader())
 	}
-	w := &Lines{Hex: p.hex, raw: p.raw}
+	w := &Lines{Hex: p.hex, raw: p.raw, out: p.Out}
 	switch {
 	case p.Format == "json" && v.JSON != nil:
-		b, err := json.Marshal(v.JSON)
-		if err != nil {
+		if err := json.NewEncoder(w).Encode(v.JSON); err != nil {
 			return fmt.Errorf("cannot encode the response as JSON: %w", err)
 		}
-		w.Verbatim(string(b))
 	case p.Format == "protobuf" && v.Message != nil:
 		b, err := proto.Marshal(v.Message)
 		if err != nil {
@@ -167,8 +192,9 @@ func (p *Printer) Show(v View) error {
 	default:
 		return Errorf(ExitFeature, "%s not supported as output format", p.Format)
 	}
-	if _, err := io.WriteString(p.Out, w.String()); err != nil {
-		return Errorf(ExitIO, "cannot write the output: %w", err)
+	w.flush(0)
+	if w.err != nil {
+		return Errorf(ExitIO, "cannot write the output: %w", w.err)
 	}
 	return nil
 }
@@ -206,10 +232,21 @@ func (l *Lines) KVFields(prefix string, kv *kvpb.KeyValue) {
 
 // KV adds the lines of a pair.
 func (l *Lines) KV(kv *kvpb.KeyValue, valueOnly bool) {
-	if !valueOnly {
-		l.Line("%s", l.Text(kv.GetKey()))
+	switch {
+	case valueOnly:
+	case l.raw || l.Hex:
+		l.textLine(kv.GetKey())
+	default:
+		l.Line("%s", kv.GetKey())
 	}
-	l.Verbatim(l.Text(kv.GetValue()))
+	l.textLine(kv.GetValue())
+}
+
+// textLine adds what [Lines.Text] returns as a line, without an intermediate copy.
+func (l *Lines) textLine(b []byte) {
+	l.Grow(l.textSize(b) + 1)
+	l.Write(l.appendText(l.AvailableBuffer(), b))
+	l.WriteByte('\n')
 }
 
 // drawTable adds a table. The first row is the head.

@@ -16,12 +16,14 @@ func RangeView(r *rpcpb.RangeResponse, valueOnly bool) View {
 		Simple: func(w *Lines) {
 			for _, kv := range r.Kvs {
 				w.KV(kv, valueOnly)
+				w.flush(pieceBytes)
 			}
 		},
 		Fields: func(w *Lines) {
 			w.Header(r.Header)
 			for _, kv := range r.Kvs {
 				w.KVFields("", kv)
+				w.flush(pieceBytes)
 			}
 			w.Field("More", r.More)
 			w.Field("Count", r.Count)
@@ -58,6 +60,7 @@ func DeleteView(r *rpcpb.DeleteRangeResponse) View {
 			w.Line("%d", r.Deleted)
 			for _, kv := range r.PrevKvs {
 				w.KV(kv, false)
+				w.flush(pieceBytes)
 			}
 		},
 		Fields: func(w *Lines) {
@@ -65,6 +68,7 @@ func DeleteView(r *rpcpb.DeleteRangeResponse) View {
 			w.Field("Deleted", r.Deleted)
 			for _, kv := range r.PrevKvs {
 				w.KVFields("Prev", kv)
+				w.flush(pieceBytes)
 			}
 		},
 		JSON:    r,
