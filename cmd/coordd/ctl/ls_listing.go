@@ -4,8 +4,8 @@ package ctl
 //
 // A folder that lies within one response is counted and opened from that response. The last folder of a response is
 // carried over to the next one, and only a folder that fills a response needs reads of its own. So many small folders
-// cost few calls. A listing keeps at most two responses for each open folder. It has no goroutines and no locks of its
-// own.
+// cost few calls. The read for the size of a large folder also yields the sizes of the large folders in it. Besides
+// those sizes, a listing keeps at most two responses for each open folder. It has no goroutines and no locks of its own.
 
 import (
 	"bytes"
@@ -52,12 +52,14 @@ type lsListing struct {
 	Count, Size bool
 	Show        func(lsEntry) error // gets the entries in the order of their keys
 
-	shown int64 // number of entries so far, at all depths
+	shown int64            // number of entries so far, at all depths
+	sizes map[string]int64 // sizes of large folders that are measured, but not shown yet
 }
 
 // Run lists the entries below a prefix. If the prefix only lacks the slash of its one entry, Run lists that folder.
 // If only is not nil, it is the part of the prefix that the user may read.
 func (l *lsListing) Run(ctx context.Context, prefix []byte, only browse.Scope) error {
+	l.sizes = map[string]int64{}
 	sc := only
 	if sc == nil {
 		sc = browse.Scope{browse.PrefixSpan(prefix)}
@@ -145,7 +147,7 @@ func (l *lsListing) entry(ctx context.Context, prefix []byte, f browse.Entry, un
 		e.Keys = new(n + int64(len(f.Read)))
 	}
 	if l.Size {
-		size, err := l.size(ctx, f.Read, unread)
+		size, err := l.size(ctx, f, unread, depth)
 		if err != nil {
 			return err
 		}
@@ -158,22 +160,74 @@ func (l *lsListing) entry(ctx context.Context, prefix []byte, f browse.Entry, un
 	return l.level(ctx, e.Key, f.Read, unread, depth+1)
 }
 
-// size returns the size of the values in kvs and in unread.
-func (l *lsListing) size(ctx context.Context, kvs []*kvpb.KeyValue, unread browse.Scope) (size int64, err error) {
-	for _, kv := range kvs {
-		size += int64(len(kv.Value))
-	}
+// size returns the size of the values of an entry at a depth. Its keys are in f.Read and unread.
+func (l *lsListing) size(ctx context.Context, f browse.Entry, unread browse.Scope, depth int) (size int64, err error) {
+	measured, ok := l.sizes[string(f.Key)]
+	delete(l.sizes, string(f.Key))
 	if len(unread) == 0 {
+		for _, kv := range f.Read {
+			size += int64(len(kv.Value))
+		}
 		return size, nil
+	} else if ok {
+		return measured, nil
+	}
+	sum := folderSum{open: []openFolder{{key: f.Key}}, levels: l.Depth - depth, large: l.sizes}
+	for _, kv := range f.Read {
+		sum.add(kv)
 	}
 	all := browse.HistoryKeys{Client: l.Client, Prefix: true, Timeout: l.Timeout}
 	for kv, err := range all.Within(unread).At(ctx, 0) {
 		if err != nil {
 			return 0, err
 		}
-		size += int64(len(kv.Value))
+		sum.add(kv)
 	}
-	return size, nil
+	sum.moveTo(f.Key)
+	return sum.bytes, nil
+}
+
+// folderSum adds up the sorted keys of a folder, and meanwhile measures the folders in it.
+type folderSum struct {
+	keys, bytes int64
+	open        []openFolder     // the folder itself, and those in it that contain the last key
+	levels      int              // maximum length of open
+	large       map[string]int64 // gets the size of each inner folder that can fill a response
+}
+
+// openFolder has the sums from before the first key of a folder.
+type openFolder struct {
+	key         []byte
+	keys, bytes int64
+}
+
+// add adds the next key.
+func (s *folderSum) add(kv *kvpb.KeyValue) {
+	end := len(s.moveTo(kv.Key))
+	for len(s.open) < s.levels {
+		slash := bytes.IndexByte(kv.Key[end:], '/')
+		if slash < 0 {
+			break
+		}
+		end += slash + 1
+		s.open = append(s.open, openFolder{kv.Key[:end], s.keys, s.bytes})
+	}
+	s.keys++
+	s.bytes += int64(len(kv.Value))
+}
+
+// moveTo closes the folders that do not contain a key, and returns the innermost one that does.
+func (s *folderSum) moveTo(key []byte) []byte {
+	for {
+		f := s.open[len(s.open)-1]
+		if bytes.HasPrefix(key, f.key) {
+			return f.key
+		}
+		if s.keys-f.keys >= browse.TreeBatch {
+			s.large[string(f.key)] = s.bytes - f.bytes
+		}
+		s.open = s.open[:len(s.open)-1]
+	}
 }
 
 // read is a [browse.TreeReader]. With l.Size, it also reads values. If a response is too large, it reads fewer keys.

@@ -130,6 +130,33 @@ func TestSmallFoldersNeedFewCalls(t *testing.T) {
 	}
 }
 
+func TestSizesOfDeepTreeReadEachKeyTwice(t *testing.T) {
+	var keys []string
+	for i := range 1200 {
+		keys = append(keys, fmt.Sprintf("/a/%d/b/c/d/%d/e/f/%d", i%2, i%3, i))
+	}
+	keys = append(keys, "/a/", "/a/0/b/", "/a/0/b0")
+	c, m := fill(t, keys)
+	for _, refuse := range []int{0, 20} {
+		m.keys = 0
+		m.refuse = refuse
+		for _, e := range list(t, lsListing{Client: c, Depth: 32, Size: true}, "/") {
+			var want int64
+			for _, key := range keys {
+				if key == string(e.Key) || e.Folder && strings.HasPrefix(key, string(e.Key)) {
+					want += 2
+				}
+			}
+			if *e.Bytes != want {
+				t.Errorf("%s has %d bytes, want %d", e.Key, *e.Bytes, want)
+			}
+		}
+		if m.keys > 2*len(keys) {
+			t.Errorf("read %d keys for a tree of %d", m.keys, len(keys))
+		}
+	}
+}
+
 // BenchmarkManyFolders reports the times for counts and for a tree of 20,000 folders, divided by the time for only
 // their names. Both should be at most 15.
 func BenchmarkManyFolders(b *testing.B) {
