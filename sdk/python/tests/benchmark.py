@@ -42,7 +42,7 @@ async def measure(call, *args):
     return time.perf_counter() - began
 
 
-async def compare(url):
+async def compare(url, size, rounds):
     times = defaultdict(list)
     cpu = defaultdict(float)
     with coordd.Client(url) as threads:
@@ -52,13 +52,14 @@ async def compare(url):
                 "Client": threads,
                 "AsyncClient": tasks,
             }
-            for _ in range(ROUNDS):
-                for call, args in ("put", ["key", "v" * 100]), ("get", ["key"]):
+            for _ in range(rounds):
+                for call, args in ("put", ["key", "v" * size]), ("get", ["key"]):
                     for name, client in clients.items():
                         began = time.process_time()
                         times[name, call] += [await measure(getattr(client, call), *args) for _ in range(CALLS)]
                         cpu[name, call] += time.process_time() - began
-    print(f"median latency and mean CPU time of {ROUNDS * CALLS} calls, with Python {platform.python_version()}")
+    calls = f"{rounds * CALLS} calls with values of {size} bytes"
+    print(f"median latency and mean CPU time of {calls}, with Python {platform.python_version()}")
     for (name, call), samples in times.items():
         median = statistics.median(samples)
         ratio = median / statistics.median(times["etcd3gw", call])
@@ -112,7 +113,8 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder, contextlib.closing(Cluster(Path(folder))) as cluster:
         # etcd3gw searches all variables for a proxy in each call, so it is fastest without any.
         os.environ.clear()
-        asyncio.run(compare(cluster.urls[0]))
+        asyncio.run(compare(cluster.urls[0], 100, ROUNDS))
+        asyncio.run(compare(cluster.urls[0], 1 << 20, 3))
         for row in changes, idle:
             for kind in coordd.Client, coordd.AsyncClient:
                 asyncio.run(row(kind, cluster.urls[0]))

@@ -1,6 +1,7 @@
-"""What views cost, in counts that do not depend on the machine, and what their shared parts must not change."""
+"""What calls and views cost, in counts that do not depend on the machine, and what shared parts must not change."""
 
 import copy
+import json
 import pickle
 import queue
 import random
@@ -30,6 +31,21 @@ def spy(monkeypatch: pytest.MonkeyPatch, owner: type, method: str) -> list[tuple
 
     monkeypatch.setattr(owner, method, record)
     return calls
+
+
+def test_values_bypass_the_json_encoder(c: coordd.Client, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    texts: list[str] = []
+    dumps = json.dumps
+
+    def record(*args: Any, **options: Any) -> str:
+        texts.append(dumps(*args, **options))
+        return texts[-1]
+
+    monkeypatch.setattr(json, "dumps", record)
+    values = {name + "a": random.Random(1).randbytes(1 << 20), name + "b": b"", name + "c": b'"\n'}
+    c.transaction(put=values)
+    assert {entry.key: entry.value for entry in c.list(name)} == values
+    assert max(map(len, texts)) < 2000
 
 
 def test_change_copies_no_keys(c: coordd.Client, name: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,6 @@ Calls run on any thread. What they share are only hints, such as the endpoint in
 """
 
 import itertools
-import json
 import os
 import random
 import weakref
@@ -35,7 +34,7 @@ from ._errors import (
     Unavailable,
     UnknownOutcome,
 )
-from ._http import MAX_IDLE, MAX_RESPONSE, Message, Pool, Request
+from ._http import MAX_IDLE, MAX_RESPONSE, Message, Pool, Request, encode
 from ._log import log
 from ._net import Connection
 from ._settings import Settings
@@ -128,7 +127,7 @@ class Caller:
 
     def post(self, path: str, *requests: Message, limit: int = MAX_RESPONSE) -> Attempt[list[Message]]:
         """Returns an attempt that sends requests in one body. Only a stream takes more than one."""
-        body = "\n".join(map(json.dumps, requests)).encode()
+        body = b"\n".join(map(encode, requests))
         return self.send(Request("POST", "/v3/" + path, body, limit), len(requests))
 
     def send(self, request: Request, count: int = 1) -> Attempt[list[Message]]:

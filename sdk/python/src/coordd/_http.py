@@ -4,7 +4,10 @@ Each request has a connection to itself, which returns to the pool only after a 
 deques, whose operations are atomic, so it needs no mutex. No redirect or proxy variable can send a token elsewhere.
 """
 
+import binascii
+import io
 import json
+import os
 import ssl
 from collections import deque
 from dataclasses import dataclass
@@ -30,6 +33,9 @@ _IDLE_TIME = 30
 # This is the default of --max-request-bytes in base64.
 _LARGE = 2 << 20
 
+# This marks the place of bytes in a request. It is random, so that no text of a request contains it.
+_PLACE = os.urandom(16).hex()
+
 _ADVICE = {400: " (a secure cluster needs credentials= or cacert=)", 404: " (is that the peer port?)"}
 
 
@@ -41,6 +47,21 @@ class Request:
     path: str
     body: bytes = b""
     limit: int = MAX_RESPONSE
+
+
+def encode(request: Message) -> bytes:
+    """Returns a request as JSON, with bytes in base64.
+
+    The base64 is inserted afterwards, because the JSON encoder's search for characters to escape would double the cost.
+    """
+    values: list[bytes] = []
+
+    def reserve(value: bytes) -> str:
+        values.append(binascii.b2a_base64(value, newline=False))
+        return _PLACE
+
+    texts = json.dumps(request, default=reserve).encode().split(_PLACE.encode())
+    return b"".join(part for pair in zip(texts, [*values, b""], strict=True) for part in pair)
 
 
 def decode(data: bytes, status: int = 200) -> Message:
@@ -137,7 +158,8 @@ class Channel:
     async def _response(self, timeout: float, limit: int) -> tuple[int, bytes]:
         status = 0
         interim = False
-        body = bytearray()
+        parts = []
+        size = 0
         while True:
             event = self._http.next_event()
             if isinstance(event, h11.Response):
@@ -145,11 +167,12 @@ class Channel:
             elif isinstance(event, h11.InformationalResponse):
                 interim = True
             elif isinstance(event, h11.Data):
-                body += event.data
-                if len(body) > limit:
+                parts.append(event.data)
+                size += len(event.data)
+                if size > limit:
                     raise LimitExceeded(f"the response has more than {limit} bytes")
             elif isinstance(event, h11.EndOfMessage):
-                return status, bytes(body)
+                return status, b"".join(parts)
             elif event is h11.PAUSED:
                 return 101, b""
             elif event is h11.NEED_DATA:
@@ -197,7 +220,8 @@ class Pool:
             channel.connection.close()
         if status != 200 or not body:
             return [decode(body, status)]
-        return [decode(line) for line in body.splitlines()]
+        # BytesIO finds line breaks much faster than splitlines.
+        return [decode(line) for line in io.BytesIO(body)]
 
     def drop(self, url: str) -> None:
         """Closes the idle connections to an endpoint."""

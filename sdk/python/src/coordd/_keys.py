@@ -2,6 +2,7 @@
 
 import base64
 import json
+from binascii import a2b_base64
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -66,16 +67,16 @@ def encode(data: Data) -> str:
     return base64.b64encode(raw(data)).decode()
 
 
-def fields(kv: Message) -> dict[str, Any]:
-    """Returns the fields of an Entry."""
-    return {
-        "key": base64.b64decode(kv["key"]).decode(errors="surrogateescape"),
-        "value": base64.b64decode(kv.get("value", "")),
-        "revision": int(kv["mod_revision"]),
-        "created": int(kv.get("create_revision", 0)),
-        "version": int(kv.get("version", 0)),
-        "lease": int(kv.get("lease", 0)),
-    }
+def fields(kv: Message) -> tuple[str, bytes, int, int, int, int]:
+    """Returns the fields of an Entry, in their order."""
+    return (
+        a2b_base64(kv["key"]).decode("utf-8", "surrogateescape"),
+        a2b_base64(kv.get("value", "")),
+        int(kv["mod_revision"]),
+        int(kv.get("create_revision", 0)),
+        int(kv.get("version", 0)),
+        int(kv.get("lease", 0)),
+    )
 
 
 def span(key: Data, prefix: bool = False) -> Message:
@@ -122,7 +123,7 @@ async def get(caller: Caller, key: Data, revision: int = 0) -> Entry | None:
     """Implements Client.get."""
     with naming("read", key):
         kvs = (await caller.call("kv/range", span(key) | {"revision": revision})).get("kvs")
-    return Entry(**fields(kvs[0])) if kvs else None
+    return Entry(*fields(kvs[0])) if kvs else None
 
 
 class Pages:
@@ -147,7 +148,7 @@ class Pages:
         """Returns the next page."""
         with naming("read the prefix", self._prefix):
             page = await self._caller.retry_in_turn(self._attempt)
-        entries = [Entry(**fields(kv)) for kv in page.get("kvs", [])]
+        entries = [Entry(*fields(kv)) for kv in page.get("kvs", [])]
         self.revision = self.revision or revision_of(page)
         self.more = page.get("more", False)
         if self.more:
@@ -224,7 +225,7 @@ def transaction(
 
 def _put(writer: Writer, key: Data, value: Data, ttl: int | None) -> Message:
     writer.check_put(key)
-    request = span(key) | {"value": encode(value)}
+    request = span(key) | {"value": raw(value)}
     if ttl is not None:
         # A server without ttl_seconds refuses the other two fields, instead of keeping the key forever.
         request |= {"ttl_seconds": seconds(ttl), "lease": 1, "ignore_lease": True}

@@ -330,7 +330,7 @@ class Waiter:
             response = await self._caller.call("kv/range", request, self._patience())
         except LimitExceeded:
             return False
-        entries = [Entry(**_keys.fields(kv)) for kv in response.get("kvs", [])]
+        entries = [Entry(*_keys.fields(kv)) for kv in response.get("kvs", [])]
         # A key with a further slash may belong to a lock with a longer name.
         ahead = [entry for entry in entries if "/" not in entry.key[len(prefix) :]]
         if claim.shared:
@@ -396,4 +396,4 @@ async def leader(caller: Caller, name: str, patience: float | None = None) -> En
         if error.reason == "election_no_leader":
             return None
         raise
-    return Entry(**_keys.fields(response["kv"]))
+    return Entry(*_keys.fields(response["kv"]))

@@ -16,7 +16,7 @@ from . import _clock
 from ._calls import Caller
 from ._errors import Error, LockConflict, Refused, Unavailable, UnknownOutcome, naming
 from ._http import Message, Request
-from ._keys import encode, fields, first, revision_of, span
+from ._keys import Entry, encode, fields, first, revision_of, span
 from ._leases import process_name
 from ._locks import Tenure
 
@@ -161,7 +161,7 @@ async def check_name(caller: Caller, name: str) -> None:
     with contextlib.suppress(Unavailable), naming("read the prefix", name + "/"):
         for kv in (await caller.call("kv/range", span(name + "/", True) | {"limit": _CHECKED_KEYS})).get("kvs", []):
             if not kv.get("lease"):
-                problem = f"the key {fields(kv)['key']!r} blocks the job {name!r} forever"
+                problem = f"the key {Entry(*fields(kv)).key!r} blocks the job {name!r} forever"
                 raise LockConflict(f"{problem}: use a name that has no keys or jobs below it")
 
 

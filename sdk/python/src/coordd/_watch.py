@@ -42,7 +42,7 @@ class Event(Entry):
 
 
 def _event(event: Message) -> Event:
-    return Event(**fields(event["kv"]), deleted=event.get("type") == "DELETE", expired=event.get("expired", False))
+    return Event(*fields(event["kv"]), event.get("type") == "DELETE", event.get("expired", False))
 
 
 class Source(Protocol):
