@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
@@ -72,6 +73,36 @@ func (s *State) caller(c Caller) (*access, error) {
 		return nil, errs.ErrAuthOldRevision
 	}
 	return s.access(u), nil
+}
+
+// Revokes reports whether s may refuse something that an earlier state allowed. It returns false if users, roles and
+// permissions were only added.
+func (s *State) Revokes(before *State) bool {
+	if !s.Enabled || !before.Enabled {
+		return s.Enabled
+	}
+	return slices.ContainsFunc(before.users, s.revokesFromUser) || slices.ContainsFunc(before.roles, s.revokesFromRole)
+}
+
+// revokesFromUser reports whether a user of an earlier state has lost its credentials or a role.
+func (s *State) revokesFromUser(before *User) bool {
+	u := s.User(before.Name)
+	if u == nil || u.Since != before.Since || u.Generation != before.Generation {
+		return true
+	}
+	return u != before && slices.ContainsFunc(before.Roles, func(role string) bool { return !u.has(role) })
+}
+
+// revokesFromRole reports whether a role of an earlier state was deleted or has lost a permission.
+func (s *State) revokesFromRole(before *role) bool {
+	r := s.role(before.name)
+	if r == nil {
+		return true
+	}
+	return r != before && slices.ContainsFunc(before.permissions, func(p *authpb.Permission) bool {
+		i, found := slices.BinarySearchFunc(r.permissions, p, comparePermissions)
+		return !found || r.permissions[i].GetPermType() != p.GetPermType()
+	})
 }
 
 // Known returns nil if the caller is an authenticated user. Otherwise it returns

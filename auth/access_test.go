@@ -1,6 +1,7 @@
 package auth_test
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -130,6 +131,43 @@ func BenchmarkWrite(b *testing.B) {
 	for b.Loop() {
 		if err := st.Write(c, key, nil); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+func TestRevokes(t *testing.T) {
+	s := newStore(t, 2)
+	readOnly := &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte("a")}
+	for _, step := range []struct {
+		name    string
+		change  func() error
+		revokes bool
+	}{
+		{"add a role", func() error { return s.AddRole("new") }, false},
+		{"add a user", func() error { return s.AddUser("new", nil, false) }, false},
+		{"grant a role", func() error { return s.GrantRole("u0", "new") }, false},
+		{"grant a permission", func() error { return s.GrantPermission("r0", readWrite("b", "")) }, false},
+		{"grant another one", func() error { return s.GrantPermission("r0", readWrite("a", "")) }, false},
+		{"replace a permission", func() error { return s.GrantPermission("r0", readOnly) }, true},
+		{"revoke a permission", func() error { return s.RevokePermission("r0", []byte("b"), nil) }, true},
+		{"revoke a role", func() error { return s.RevokeRole("u0", "new") }, true},
+		{"delete a role", func() error { return s.DeleteRole("r0") }, true},
+		{"change a password", func() error { return s.SetPassword("u0", []byte("hash")) }, true},
+		{"revoke credentials", func() error {
+			must.OK(t, s.BeginGeneration("u0", "first"))
+			s.Publish()
+			return s.RevokeGeneration("u0", "")
+		}, true},
+		{"replace a user", func() error { return errors.Join(s.DeleteUser("new"), s.AddUser("new", nil, false)) }, true},
+		{"delete a user", func() error { return s.DeleteUser("u1") }, true},
+		{"disable", func() error { s.Disable(); return nil }, false},
+		{"delete a user while disabled", func() error { return s.DeleteUser("u0") }, false},
+		{"enable", s.Enable, true},
+	} {
+		s.Publish()
+		must.OK(t, step.change())
+		if got := s.Current().Revokes(s.Published()); got != step.revokes {
+			t.Errorf("%s: revokes %t, want %t", step.name, got, step.revokes)
 		}
 	}
 }

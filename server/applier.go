@@ -96,7 +96,6 @@ func (a applied) LoggedIn(l *apply.Login) { a.n.access.LoggedIn(l) }
 
 func (a applied) UsersChanged(st *auth.State) {
 	a.n.access.UsersChanged(st)
-	a.n.hub.Recheck()
 	if a.n.cfg.OnUsers != nil {
 		a.n.cfg.OnUsers()
 	}

@@ -191,6 +191,9 @@ func (h *Hub) finish(p *pass) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.passes++
+	for _, w := range p.members {
+		h.check(w)
+	}
 	compacted := p.store.CompactedRevision()
 	switch {
 	case p.old && p.from < compacted:

@@ -55,8 +55,11 @@
 // # Permissions
 //
 // Each watcher of a client has the caller that created it. [Options].MayWatch decides whether the caller may read the range,
-// when the watcher is created and again in [Hub.Recheck]. Both happen under the hub's lock, so a change of rights reaches
+// when the watcher is created and again after [Hub.Recheck]. Both happen under the hub's lock, so a revocation reaches
 // every watcher.
+//
+// Recheck itself only counts the revocation, so that the apply loop does not wait for all watchers. Publish and catch-up
+// passes check a watcher before they queue its next event. A sweep in the background checks the idle ones (rights.go).
 //
 // # Memory
 //
@@ -87,7 +90,8 @@
 //
 // # Goroutines and locks
 //
-// New starts the catch-up goroutine, and Close ends it. Streams have no goroutines: Next runs on that of its caller.
+// New starts the catch-up goroutine, and Close ends it. A sweep has another one. Streams have no goroutines: Next runs on
+// that of its caller.
 //
 //	Hub.passMu  held during a pass and by Swap, so that nothing reads the old store after Swap returns
 //	Hub.mu      guards the watchers' states, the index, the ring, the revision, and the staged events of streams

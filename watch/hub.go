@@ -11,7 +11,6 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/pkg/clock"
-	"github.com/coordd/coordd/pkg/interval"
 )
 
 // Options are the settings of a hub. The zero value suits a server.
@@ -81,9 +80,10 @@ func (o Options) withDefaults() Options {
 // Swap.
 type Hub struct {
 	o       Options
-	wakeup  chan struct{} // wakes the catch-up goroutine
-	stopped chan struct{} // closed by Close
-	done    chan struct{} // closed when the catch-up goroutine has ended
+	wakeup  chan struct{}  // wakes the catch-up goroutine
+	stopped chan struct{}  // closed by Close
+	done    chan struct{}  // closed when the catch-up goroutine has ended
+	sweeper sync.WaitGroup // the goroutine of sweep
 	stats   counters
 
 	passMu sync.Mutex // held during a pass
@@ -100,6 +100,9 @@ type Hub struct {
 	closed  bool
 	// suspended is set while the data of the store are known to be wrong.
 	suspended bool
+	// revocations counts the calls of Recheck. While sweeping is set, some watchers may not have been checked since the last.
+	revocations uint64
+	sweeping    bool
 }
 
 // New returns a hub for store. Watchers without a start revision get the events after the store's current revision. The
@@ -120,7 +123,7 @@ func New(store *mvcc.Store, o Options) *Hub {
 	return h
 }
 
-// Close ends all streams with ErrHubClosed, and waits for the hub's goroutine to end. It may be called more than once.
+// Close ends all streams with ErrHubClosed, and waits for the hub's goroutines to end. It may be called more than once.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	if !h.closed {
@@ -134,6 +137,7 @@ func (h *Hub) Close() {
 		s.fail(ErrHubClosed)
 	}
 	<-h.done
+	h.sweeper.Wait()
 }
 
 // Closed reports whether Close has been called.
@@ -161,6 +165,7 @@ func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 	batch := encodeBatch(events, h.o.KeepRows)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.checkReceivers(batch)
 	h.ring.add(batch)
 	h.rev = rev
 	var e forms
@@ -310,41 +315,6 @@ func (h *Hub) Suspend(on bool) {
 	for s := range h.streams {
 		s.fail(ErrHubClosed)
 	}
-}
-
-// Recheck cancels the watchers whose callers may no longer read their ranges. Call it when rights have changed, before
-// Publish and Swap bring events that are newer than the change. Events that are already queued are still delivered.
-func (h *Hub) Recheck() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for s := range h.streams {
-		for _, w := range s.watchers {
-			if err := h.mayWatch(w.caller, w.keys, w.single); err != nil && w.state != dead {
-				h.forget(w)
-				s.answer(Response{
-					WatchID:  w.id,
-					Revision: h.rev,
-					Canceled: true,
-					Reason:   err.Error(),
-				}, false)
-			}
-		}
-	}
-}
-
-// mayWatch returns an error if c may not read the range r, or only its first key if single is set.
-func (h *Hub) mayWatch(c *auth.Caller, r interval.Range, single bool) error {
-	if h.o.MayWatch == nil || c == nil {
-		return nil
-	}
-	end := r.End
-	switch {
-	case single:
-		end = nil
-	case end == nil:
-		end = []byte{0} // no upper bound
-	}
-	return h.o.MayWatch(c, r.Begin, end)
 }
 
 // kick wakes the catch-up goroutine.

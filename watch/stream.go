@@ -160,6 +160,7 @@ func (s *Stream) Create(o CreateOptions) (int64, error) {
 		id = s.nextID
 	}
 	w := newWatcher(s, id, o)
+	w.checked = h.revocations
 	if !s.client.add(w) {
 		return 0, errs.ErrTooManyRequests
 	}
@@ -402,9 +403,7 @@ func (s *Stream) WaitRoom(ctx context.Context) {
 // once.
 func (s *Stream) Close() {
 	s.fail(ErrClosed)
-	// Release the lock after each chunk, so that a stream with very many watchers does not delay Publish.
-	const chunk = 256
-	for s.forgetSome(chunk) {
+	for s.forgetSome(lockedWatchers) {
 	}
 }
 

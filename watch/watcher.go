@@ -39,11 +39,12 @@ type watcher struct {
 	state state
 	// next is the first revision whose events the watcher is to get. For a lagging watcher, only the catch-up goroutine
 	// changes it. For a live watcher it does not change, so it may be far below the hub's revision.
-	next   int64
-	place  int    // index in its group of Hub.index
-	future int    // index in Stream.future plus one; 0 if it is not there
-	served uint64 // number of the last pass that served the watcher
-	recent bool   // there were events since the last tick for progress notices
+	next    int64
+	place   int    // index in its group of Hub.index
+	future  int    // index in Stream.future plus one; 0 if it is not there
+	served  uint64 // number of the last pass that served the watcher
+	checked uint64 // Hub.revocations when the rights of the caller were last checked
+	recent  bool   // there were events since the last tick for progress notices
 
 	// Used only by the stream's converter.
 	run    uint64 // the run for which joinAt is valid

@@ -230,12 +230,17 @@ func (l *Loop) keepOrigin(m *apply.Machine) error {
 	return l.endure(m, m.Commit(true))
 }
 
-// publishUsers notifies the observer if users or roles have changed.
+// publishUsers notifies the observer if users or roles have changed, and the hub if somebody may have lost a right.
 func (l *Loop) publishUsers(m *apply.Machine) {
-	if st := m.Auth.Published(); st != l.users {
-		l.users = st
-		l.o.Observer.UsersChanged(st)
+	st, before := m.Auth.Published(), l.users
+	if st == before {
+		return
 	}
+	l.users = st
+	if before == nil || st.Revokes(before) {
+		l.o.Hub.Recheck()
+	}
+	l.o.Observer.UsersChanged(st)
 }
 
 // upkeep does one step of a compaction and commits to the data file if that is due. Then it
