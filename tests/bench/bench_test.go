@@ -97,9 +97,13 @@ func TestRatesAndPage(t *testing.T) {
 
 func TestFaults(t *testing.T) {
 	testenv.SkipLong(t)
-	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t)+":coordd", "-workloads", "trickle,restart,failover,kills", "-kills", "1")
+	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t)+":coordd", "-workloads", "trickle,rest,restart,failover,kills", "-kills", "1")
 	must.OK(t, err)
-	trickle, restart, failover, kills := results[0].Figures, results[1].Figures, results[2].Figures, results[3].Figures
+	trickle, rest := results[0].Figures, results[1].Figures
+	restart, failover, kills := results[2].Figures, results[3].Figures, results[4].Figures
+	if rest[memory] <= 0 || rest[resident] <= rest[memory] {
+		t.Errorf("got %v", rest)
+	}
 	if _, ok := trickle[memberDisk]; !ok || trickle[memory] <= 0 {
 		t.Errorf("got %v", trickle)
 	}

@@ -19,6 +19,7 @@ const (
 	serverCPU    = "CPU of members per operation, µs"
 	generatorCPU = "CPU of the load generator per operation, µs"
 	memory       = "memory per member, MB"
+	resident     = "resident memory per member, with mapped files, MB"
 	memberCPU    = "CPU of a member, ms/s"
 	memberDisk   = "written by a member, kB/s"
 	errorCount   = "errors" // in a workload without faults

@@ -14,12 +14,13 @@ import (
 // floorCommand is the first argument with which this program runs as a member of the system floor.
 const floorCommand = "serve-floor"
 
-var floorWorkloads = []string{"put-1", "put-64", "put-512", "get-64", "get-512", "sget-64", "mixed-64", "txn-64"}
+var floorWorkloads = []string{"put-1", "put-64", "put-512", "get-64", "get-512", "sget-64", "mixed-64", "txn-64", "keepalive"}
 
 // floor answers with constants. Its figures are the cost of gRPC itself, which limits every server
 // that gets one gRPC call for each operation.
 type floor struct {
 	pb.UnimplementedKVServer
+	pb.UnimplementedLeaseServer
 	header *pb.ResponseHeader
 	value  []byte
 }
@@ -35,6 +36,22 @@ func (f floor) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error) {
 
 func (f floor) Txn(context.Context, *pb.TxnRequest) (*pb.TxnResponse, error) {
 	return &pb.TxnResponse{Header: f.header, Succeeded: true}, nil
+}
+
+func (f floor) LeaseGrant(_ context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
+	return &pb.LeaseGrantResponse{Header: f.header, ID: 1, TTL: r.TTL}, nil
+}
+
+func (f floor) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
+	for {
+		r, err := stream.Recv()
+		if err == nil {
+			err = stream.Send(&pb.LeaseKeepAliveResponse{Header: f.header, ID: r.ID, TTL: 60})
+		}
+		if err != nil {
+			return nil // the client has ended the stream
+		}
+	}
 }
 
 func configureFloor(r *run, c *cluster) error {
@@ -58,6 +75,8 @@ func serveFloor(args []string) error {
 		return err
 	}
 	s := grpc.NewServer()
-	pb.RegisterKVServer(s, floor{header: &pb.ResponseHeader{ClusterId: 1, MemberId: 1, Revision: 1, RaftTerm: 1}, value: []byte(letters(int(size)))})
+	f := floor{header: &pb.ResponseHeader{ClusterId: 1, MemberId: 1, Revision: 1, RaftTerm: 1}, value: []byte(letters(int(size)))}
+	pb.RegisterKVServer(s, f)
+	pb.RegisterLeaseServer(s, f)
 	return s.Serve(ln)
 }

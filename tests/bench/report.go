@@ -50,6 +50,8 @@ var summaryRows = []row{
 	{"put-512", p99, "p99 latency of puts, 512 writers, ms", false},
 	{"put-1", rate, "puts/s, 1 writer", true},
 	{"put-1", p99, "p99 latency of puts, 1 writer, ms", false},
+	{"put-1", serverCPU, "CPU time of all members per put, 1 writer, µs", false},
+	{"keepalive", serverCPU, "CPU time of all members per lease renewal, µs", false},
 	{"get-512", rate, "linearizable gets/s, 512 readers", true},
 	{"page-500", rate, "pages/s, each 500 of many keys", false},
 	{"fanout", rate, "events/s, 1,000 watchers", true},
@@ -62,6 +64,8 @@ var summaryRows = []row{
 	{"get-512", memory, "memory per member with 512 readers, MB", false},
 	{"put-1", memory, "memory per member with 1 writer, MB", false},
 	{"trickle", memory, "memory per member at 10 puts/s, MB", false},
+	{"rest", memory, "memory per member at rest, MB", false},
+	{"rest", resident, "whole resident memory per member at rest, MB", false},
 	{"trickle", memberCPU, "CPU time per member at 10 puts/s, ms/s", false},
 	{"trickle", memberDisk, "disk writes per member at 10 puts/s, kB/s", false},
 }

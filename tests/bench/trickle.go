@@ -33,3 +33,18 @@ func trickle(ctx context.Context, t *trial) (figures, error) {
 	f[memberDisk] = float64(after.written-before.written) / 1000 / memberSeconds
 	return f, nil
 }
+
+// rest measures what a member uses without any load. The CPU time is the mean of the members.
+func rest(ctx context.Context, t *trial) (figures, error) {
+	if err := sleep(ctx, t.time/5); err != nil { // the members finish their start
+		return nil, err
+	}
+	before, err1 := t.usage()
+	err := sleep(ctx, t.time)
+	after, err2 := t.usage()
+	return figures{
+		memory:    after.megabytes,
+		resident:  after.resident,
+		memberCPU: ms(after.servers-before.servers) / t.time.Seconds() / float64(len(t.nodes)),
+	}, errors.Join(err, err1, err2)
+}

@@ -32,6 +32,7 @@ const (
 var workloads = []workload{
 	{"put-1", "1 worker puts", plain, puts(1, 1)},
 	{"trickle", "1 worker puts ten times a second", ofServer, trickle},
+	{"rest", "a new cluster gets no requests", ofServer, rest},
 	{"put-64", "64 workers on 9 conns put", plain, puts(64, 9)},
 	{"put-512", "512 workers on 16 conns put", plain, puts(512, 16)},
 	{"get-64", "64 workers on 9 conns read linearizably", plain, gets(64, 9, false)},
