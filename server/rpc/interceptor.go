@@ -288,6 +288,7 @@ func (c *call) end(reply any, err error) {
 // streaming wraps the handler of a streaming method.
 func (h *handlers) streaming(m *method, next grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, stream grpc.ServerStream) error {
+		growStack(false)
 		begin := time.Now()
 		m.started.Add(1)
 		span := h.span(stream.Context(), m)
