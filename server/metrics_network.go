@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -106,8 +107,8 @@ func (p pruned) Collect(out chan<- prometheus.Metric) {
 func (c *network) hooks(local uint64) peer.Hooks {
 	name := func(id uint64) string { return member.ID(id).String() }
 	return peer.Hooks{
-		Sent:         func(to uint64, bytes int) { c.sent.WithLabelValues(name(to)).Add(float64(bytes)) },
-		Received:     func(from uint64, bytes int) { c.received.WithLabelValues(name(from)).Add(float64(bytes)) },
+		Sent:         countBytes(c.sent),
+		Received:     countBytes(c.received),
 		SendFailed:   func(to uint64, messages int) { c.sendFailures.WithLabelValues(name(to)).Add(float64(messages)) },
 		Broken:       func(from uint64) { c.recvFailures.WithLabelValues(name(from)).Inc() },
 		Disconnected: func(to uint64) { c.disconnected.WithLabelValues(name(local), name(to)).Inc() },
@@ -120,6 +121,20 @@ func (c *network) hooks(local uint64) peer.Hooks {
 		Receiving: func(from uint64, change int) {
 			c.snapReceived.inflight.WithLabelValues(name(from)).Add(float64(change))
 		},
+	}
+}
+
+// countBytes returns a function that adds bytes to the counter of a member. It runs for each frame, so it looks each
+// counter up only once.
+func countBytes(all *prometheus.CounterVec) func(id uint64, bytes int) {
+	var counters sync.Map
+	return func(id uint64, bytes int) {
+		c, ok := counters.Load(id)
+		if !ok {
+			c = all.WithLabelValues(member.ID(id).String())
+			counters.Store(id, c)
+		}
+		c.(prometheus.Counter).Add(float64(bytes))
 	}
 }
 
