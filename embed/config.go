@@ -72,7 +72,7 @@ type Config struct {
 	SnapshotCount  uint64        // number of applied entries after which old WAL files are released at the latest
 	CatchUpEntries uint64        // number of entries to keep for slow followers
 	QuotaBytes     int64         // maximum size of live data; 0 stands for 2 GiB, -1 for no limit
-	BatchInterval  time.Duration // time until changes are in the data file; 0 stands for 100 ms
+	BatchInterval  time.Duration // time until changes are in the data file; 0 stands for 100 ms, or 1 s under a light load with several voters
 	BatchOps       int           // changes that cause a write of the data file; 0 stands for 10000
 	MemoryLock     bool          // whether to lock the pages of the data file in memory
 	MaxWALs        uint          // no effect

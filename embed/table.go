@@ -69,7 +69,7 @@ func storageSettings(t *table, c *Config) {
 		"data structure for the free pages of the data file: map or array").
 		noEffect("the data file always uses a map, which stays fast when the file is large")
 	t.add("backend-batch-interval", duration(&c.BatchInterval),
-		"maximum time until changes, which are durable in the WAL, are written to the data file; 0 means 100ms")
+		"maximum time until changes, which are durable in the WAL, are written to the data file; 0 means 100ms, or 1s under a light load in a cluster with several voters")
 	t.add("backend-batch-limit", signed(&c.BatchOps),
 		"number of changes after which the data file is written; 0 means 10000")
 	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction").

@@ -106,7 +106,7 @@ type Config struct {
 	KeepPeerURLs    bool // a member never moves to new peer URLs by itself; only MemberUpdate changes them
 	NoStrictChanges bool // allow changes of members that may cost the cluster its quorum
 
-	BatchInterval   time.Duration // age of applied changes at which they are committed to the data file; 0 = 100 ms
+	BatchInterval   time.Duration // age of applied changes at which they are committed to the data file; 0 = see backend.Options
 	BatchOps        int           // number of applied changes at which they are committed; 0 = 10000
 	CompactionBatch int           // rows removed per step of a compaction; 0 = 1000
 	SegmentBytes    int64         // size of a WAL segment; 0 = 64,000,000, see wal.Options

@@ -44,6 +44,7 @@ type Backend struct {
 	lastKey  RowKey // memory for its key; that of a local variable would escape
 	window   window
 	appended Amount
+	lazy     bool   // see AllowLazy
 	onSeal   func() // see OnSeal; may be nil
 
 	// jobs passes batches to the committer. It has room for one, and is used only while the committer is idle.

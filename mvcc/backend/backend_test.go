@@ -309,6 +309,35 @@ func FuzzDecodeRowKey(f *testing.F) {
 	})
 }
 
+func TestOnlySmallRoutineBatchesAreLazy(t *testing.T) {
+	const usual = 100 * time.Millisecond
+	key := []byte("k")
+	for name, c := range map[string]struct {
+		interval time.Duration
+		change   func(*Backend)
+		want     time.Duration
+	}{
+		"a row":           {0, func(*Backend) {}, time.Second},
+		"a lease":         {0, func(b *Backend) { b.Put(BucketLease, key, nil) }, time.Second},
+		"not allowed":     {0, func(b *Backend) { b.AllowLazy(false) }, usual},
+		"a large row":     {0, func(b *Backend) { b.AppendRow(rev(3), false, make([]byte, lazyBytes)) }, usual},
+		"a member":        {0, func(b *Backend) { b.Put(BucketMembers, key, nil) }, usual},
+		"a removal":       {0, func(b *Backend) { b.DeleteRows(make([]CheckedRow, 1)) }, usual},
+		"a user's choice": {usual, func(*Backend) {}, usual},
+	} {
+		path := newPath(t)
+		synctest.Test(t, func(t *testing.T) {
+			b := open(t, path, Options{NoSync: true, BatchInterval: c.interval})
+			b.AllowLazy(true)
+			b.AppendRow(rev(2), false, key)
+			c.change(b)
+			if got, _ := b.DueIn(); got != c.want {
+				t.Errorf("%s: due in %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
+
 func TestCommitIsDueByTimeCountAndBytes(t *testing.T) {
 	path := newPath(t)
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -22,8 +23,9 @@ type batch struct {
 	changes []change
 	removed []CheckedRow
 	bytes   int       // approximate memory of the fields above
-	since   time.Time // when CommitIfDue first found a change in it
+	since   time.Time // when DueIn first found a change in it
 	mark    uint64    // the new mark of the file, or 0
+	prompt  bool      // it has a change that keeps it from being lazy
 	pos     Position
 	written contentSum    // Amount.Sum after its rows
 	window  []byte        // the current window at pos, for putWindow
@@ -32,6 +34,9 @@ type batch struct {
 
 // rowOverhead is the memory that a row uses besides its bytes.
 const rowOverhead = 64
+
+// lazyBytes is the size from which a batch is not lazy.
+const lazyBytes = 64 << 10
 
 func newBatch(rows int) *batch {
 	return &batch{rows: make([]tailRow, 0, rows), done: make(chan struct{})}
@@ -82,6 +87,7 @@ func (b *Backend) change(c change) {
 	}
 	b.window.change(&c)
 	b.active.changes = append(b.active.changes, c)
+	b.active.prompt = b.active.prompt || !c.bucket.routine()
 	b.active.bytes += len(c.key) + len(c.value) + rowOverhead
 }
 
@@ -111,22 +117,41 @@ func (b *Backend) Publish() {
 	b.state.Store(&state{tail: rows[:len(rows):len(rows)], sealed: st.sealed, file: st.file})
 }
 
-// CommitIfDue calls Commit if the active batch has enough changes or bytes, or if BatchInterval has
-// passed since CommitIfDue first found a change in it. It waits only if the tail has reached its bound. pos is the
-// position of the last entry whose changes have been written. The error is that of [Backend.Err].
-func (b *Backend) CommitIfDue(pos Position) error {
+// AllowLazy sets whether a batch may be lazy. Such a batch is small, and has only the effects of routine writes: new rows,
+// leases and their bookkeeping. By default it waits longer for its commit, which writes many pages even for one row.
+func (b *Backend) AllowLazy(on bool) { b.lazy = on }
+
+// interval returns the age at which the active batch is due.
+func (b *Backend) interval() time.Duration {
+	switch t := b.active; {
+	case t.ops() >= b.o.BatchOps || t.bytes >= b.o.BatchBytes:
+		return 0
+	case b.lazy && t.bytes < lazyBytes && !t.prompt && len(t.removed) == 0 && t.mark == 0:
+		return cmp.Or(b.o.lazyInterval, b.o.BatchInterval)
+	}
+	return b.o.BatchInterval
+}
+
+// DueIn returns the time until the active batch is due, which is not positive if it is. The age of a batch counts from the
+// first call that finds a change in it. pending is false if it has no changes.
+func (b *Backend) DueIn() (wait time.Duration, pending bool) {
 	t := b.active
 	if t.ops() == 0 {
-		return b.Err()
+		return 0, false
 	}
-	if t.ops() < b.o.BatchOps && t.bytes < b.o.BatchBytes {
-		now := time.Now()
-		if t.since.IsZero() {
-			t.since = now
-		}
-		if now.Sub(t.since) < b.o.BatchInterval {
-			return b.Err()
-		}
+	now := time.Now()
+	if t.since.IsZero() {
+		t.since = now
+	}
+	return b.interval() - now.Sub(t.since), true
+}
+
+// CommitIfDue calls Commit if the active batch has enough changes or bytes, or is old enough. It waits only if the tail
+// has reached its bound. pos is the position of the last entry whose changes have been written. The error is that of
+// [Backend.Err].
+func (b *Backend) CommitIfDue(pos Position) error {
+	if wait, pending := b.DueIn(); !pending || wait > 0 {
+		return b.Err()
 	}
 	return b.Commit(pos, false)
 }
@@ -167,8 +192,11 @@ func (b *Backend) Flush(pos Position) (written, next <-chan struct{}, err error)
 	return b.sealed.done, nil, nil
 }
 
-// Idle reports whether no change waits for a commit, and no commit is running. Only the writer may call it.
-func (b *Backend) Idle() bool { return b.active.ops() == 0 && b.settle(false) }
+// Idle reports whether no commit is due or running.
+func (b *Backend) Idle() bool {
+	wait, pending := b.DueIn()
+	return (!pending || wait > 0) && b.settle(false)
+}
 
 // settle reports whether the committer is idle. It waits for that if wait is set or the tail is too large.
 func (b *Backend) settle(wait bool) bool {

@@ -49,6 +49,12 @@ func (b Bucket) String() string {
 	return bucketNames[b]
 }
 
+// routine reports whether ordinary writes of clients change the bucket. The others change rarely, and somebody may wait
+// for their commit: a new member, for example, gets no snapshot until the file lists it.
+func (b Bucket) routine() bool {
+	return b == BucketLease || b == BucketOutcomes || b == BucketTimes || b == BucketQuotas
+}
+
 // Keys of [BucketMeta]. The first three are written by [Backend.Commit] only.
 const (
 	MetaConsistentIndex     = "consistent_index"

@@ -24,9 +24,9 @@
 // # Goroutines
 //
 // The writer is one goroutine, the apply loop. It calls AppendRow, Put, Delete, DeleteRows, EndWindow, Publish,
-// MarkIndex, CommitIfDue, Commit, Flush and WriterView. The committer is one goroutine of this package, which Open
-// starts and Close ends. It writes sealed batches, renews the read transaction and replaces the file. Any goroutine
-// may call the other methods.
+// MarkIndex, AllowLazy, DueIn, Idle, CommitIfDue, Commit, Flush and WriterView. The committer is one goroutine of this
+// package, which Open starts and Close ends. It writes sealed batches, renews the read transaction and replaces the
+// file. Any goroutine may call the other methods.
 //
 // The writer waits for the disk in two cases only: when it calls Commit with wait set, and when the tail
 // has reached [Options].MaxTailBytes because the data file is slower than the WAL.

@@ -15,6 +15,7 @@ import (
 // Defaults of [Options].
 const (
 	defaultBatchInterval = 100 * time.Millisecond
+	defaultLazyInterval  = time.Second
 	defaultBatchOps      = 10000
 	defaultBatchBytes    = 8 << 20
 	defaultMaxTailBytes  = 64 << 20
@@ -28,7 +29,8 @@ type Options struct {
 	// Member is the id of the member that the file belongs to, for [Backend.EndWindow]. With it, Open takes a
 	// checksum of another position for damage, and not for the trace of another program.
 	Member uint64
-	// BatchInterval is the age of the oldest change at which a commit is due. Default 100 ms.
+	// BatchInterval is the age of the oldest change at which a commit is due. Default 100 ms, but 1 s for a lazy
+	// batch, see [Backend.AllowLazy].
 	BatchInterval time.Duration
 	// BatchOps is the number of changes that makes a commit due. Default 10000.
 	BatchOps int
@@ -94,11 +96,14 @@ type Options struct {
 	Limits pace.Limits
 	// Logger receives errors. Nil means none.
 	Logger *zap.Logger
+
+	lazyInterval time.Duration // replaces BatchInterval for a lazy batch, unless it is 0
 }
 
 func (o Options) withDefaults() Options {
 	if o.BatchInterval <= 0 {
 		o.BatchInterval = defaultBatchInterval
+		o.lazyInterval = defaultLazyInterval
 	}
 	if o.BatchOps <= 0 {
 		o.BatchOps = defaultBatchOps

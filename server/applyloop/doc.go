@@ -15,7 +15,8 @@
 // Between entries, the loop compacts in steps. One function, decideRemoval, sets the size of each step, or names the
 // reason to wait, which the log and [Loop.CompactionWait] show. No wait changes what clients read.
 //
-// The loop has a timer only while work remains, see Loop.busy. Other parts rest until [State.Changed] wakes them.
+// The loop has a timer only while work remains, see Loop.busy, or a change waits for its commit. Other parts
+// rest until [State.Changed] wakes them.
 //
 // # Invariants
 //

@@ -92,8 +92,8 @@ func (l *Loop) Run(ctx context.Context) error {
 	for resting := false; ; l.state.changed.Send() {
 		m := l.state.machine.Load()
 		next, fatal, ticks := committed, m.Backend.Fatal(), tick.C
-		if resting { // until the next event
-			ticks, resting = nil, false
+		if resting {
+			ticks, resting = nextCommit(m), false
 		}
 		if l.held {
 			next = nil
@@ -137,7 +137,16 @@ func (l *Loop) Run(ctx context.Context) error {
 	}
 }
 
-// busy reports whether upkeep or publishTrust may get work without another event of the loop.
+// nextCommit returns a channel that delivers when the next commit is due, or nil if no change waits for one.
+func nextCommit(m *apply.Machine) <-chan time.Time {
+	if wait, pending := m.Backend.DueIn(); pending {
+		return time.After(wait)
+	}
+	return nil
+}
+
+// busy reports whether upkeep or publishTrust may get work before the next commit is due, without another event of the
+// loop.
 func (l *Loop) busy(m *apply.Machine) bool {
 	return l.distrust || m.Backend.Damage() != nil || m.KV.Compacting() || !m.Backend.Idle() ||
 		l.releaser.due(m.Backend.Position().Index)
@@ -252,6 +261,8 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		}
 		return nil
 	}
+	// The data file shows whether a faulty disk has lost the end of the WAL. The only voter cannot get that end again.
+	m.Backend.AllowLazy(member.Voters(m.Members.Members()) > 1)
 	return l.endure(m, cmp.Or(l.compact(m), l.releaser.step(m)))
 }
 

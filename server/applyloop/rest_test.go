@@ -74,3 +74,28 @@ func TestLoopRestsOnlyWithoutWork(t *testing.T) {
 		must.OK(t, errors.Join(<-ended, <-ended))
 	})
 }
+
+func TestLoopRestsUntilCommitIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := open(t, "v")
+		l := NewLoop(NewState(m, 1), Options{
+			Raft:           silentRaft{},
+			ReleaseEntries: 100,
+			Meter:          noMeter{},
+			Logger:         zap.NewNop(),
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- l.Run(ctx) }()
+		time.Sleep(idleTick)
+		synctest.Wait()
+		begin := time.Now()
+		<-l.state.Changed()
+		synctest.Wait()
+		cancel()
+		must.OK(t, <-ended)
+		if _, pending := m.Backend.DueIn(); pending || time.Since(begin) != 100*time.Millisecond {
+			t.Errorf("the loop woke after %v, and a change waits: %t", time.Since(begin), pending)
+		}
+	})
+}
