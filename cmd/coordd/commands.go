@@ -24,7 +24,7 @@ func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 // command runs a sub-command and returns the exit code, or interrupted. The name is that of the program in help and errors.
 func command(ctx context.Context, name string, args []string, stdout, stderr io.Writer) int {
 	stdout, stderr = cli.InterruptibleWriter(ctx, stdout), cli.InterruptibleWriter(ctx, stderr)
-	root := newRoot(stdout, stderr)
+	root := rootFor(args[0], stdout, stderr)
 	root.Use = name
 	root.SetArgs(args)
 	if isCompletion(args) {
@@ -45,10 +45,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 }
 
 // connectionFlags returns the flags that all commands for a running cluster share.
-func connectionFlags() *pflag.FlagSet {
-	all := ctl.Commands()
-	return all[slices.IndexFunc(all, func(c *cobra.Command) bool { return c.Name() == "get" })].PersistentFlags()
-}
+func connectionFlags() *pflag.FlagSet { return ctl.ForCluster("get").PersistentFlags() }
 
 // commandFirst moves the flags of the connection that stand before a command behind its name. It returns all other
 // command lines unchanged. The server takes no arguments besides its flags, so none of its command lines is affected.
@@ -113,8 +110,20 @@ func execute(ctx context.Context, root *cobra.Command, args []string, stdout, st
 	return finish(stderr, ctl.ForScripts(stderr, root.ExecuteContext(ctx)))
 }
 
-// newRoot returns the root command with all sub-commands.
-func newRoot(stdout, stderr io.Writer) *cobra.Command {
+// rootFor returns a root command that can run the sub-command with a name. It omits the others if it can, because
+// building them takes longer than most requests.
+func rootFor(name string, stdout, stderr io.Writer) *cobra.Command {
+	c := ctl.ForCluster(name)
+	if c == nil {
+		return newRoot(stdout, stderr)
+	}
+	root := bareRoot(stdout, stderr)
+	root.AddCommand(c)
+	return root
+}
+
+// bareRoot returns the root command without sub-commands.
+func bareRoot(stdout, stderr io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "coordd",
 		Short:         "A coordination store that speaks etcd's v3 API",
@@ -125,6 +134,12 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	root.SetFlagErrorFunc(withSuggestion)
+	return root
+}
+
+// newRoot returns the root command with all sub-commands.
+func newRoot(stdout, stderr io.Writer) *cobra.Command {
+	root := bareRoot(stdout, stderr)
 	for _, c := range []*cobra.Command{
 		newCluster(stdout, stderr),
 		newGateway(stdout, stderr),

@@ -18,50 +18,48 @@ const completionTime = 2 * time.Second
 // values returns values of a cluster for the shell.
 type values func(ctx context.Context, c *client.Client) ([]candidate, error)
 
-// completions returns the values for the arguments of commands, by the path of the command and the
+// completions has the values for the arguments of commands, by the path of the command and the
 // position of the argument. nil stands for files. Other arguments are not completed.
-func completions() map[string][]values {
-	return map[string][]values{
-		"member remove":          {memberIDs},
-		"member update":          {memberIDs},
-		"member promote":         {memberIDs},
-		"move-leader":            {memberIDs},
-		"lease revoke":           {leaseIDs},
-		"lease timetolive":       {leaseIDs},
-		"lease keep-alive":       {leaseIDs},
-		"lease isolate":          {userNames},
-		"lease share":            {userNames},
-		"tenant remove":          {userNames},
-		"user get":               {userNames},
-		"user delete":            {userNames},
-		"user passwd":            {userNames},
-		"user grant-role":        {userNames, roleNames},
-		"user revoke-role":       {userNames, roleNames},
-		"role get":               {roleNames},
-		"role delete":            {roleNames},
-		"role grant-permission":  {roleNames, permissions},
-		"role revoke-permission": {roleNames},
-		"snapshot save":          {nil},
-		"snapshot status":        {nil},
-		"snapshot verify":        {nil},
-		"snapshot restore":       {nil},
-		"hashkv":                 {nil},
-		"check data":             {nil},
-		"load":                   {nil},
-		"credentials":            {userNames},
-		"secret new":             {nil},
-		"secret add":             {nil},
-		"secret list":            {nil},
-		"secret status":          {nil},
-		"secret remove":          {nil},
-	}
+var completions = map[string][]values{
+	"member remove":          {memberIDs},
+	"member update":          {memberIDs},
+	"member promote":         {memberIDs},
+	"move-leader":            {memberIDs},
+	"lease revoke":           {leaseIDs},
+	"lease timetolive":       {leaseIDs},
+	"lease keep-alive":       {leaseIDs},
+	"lease isolate":          {userNames},
+	"lease share":            {userNames},
+	"tenant remove":          {userNames},
+	"user get":               {userNames},
+	"user delete":            {userNames},
+	"user passwd":            {userNames},
+	"user grant-role":        {userNames, roleNames},
+	"user revoke-role":       {userNames, roleNames},
+	"role get":               {roleNames},
+	"role delete":            {roleNames},
+	"role grant-permission":  {roleNames, permissions},
+	"role revoke-permission": {roleNames},
+	"snapshot save":          {nil},
+	"snapshot status":        {nil},
+	"snapshot verify":        {nil},
+	"snapshot restore":       {nil},
+	"hashkv":                 {nil},
+	"check data":             {nil},
+	"load":                   {nil},
+	"credentials":            {userNames},
+	"secret new":             {nil},
+	"secret add":             {nil},
+	"secret list":            {nil},
+	"secret status":          {nil},
+	"secret remove":          {nil},
 }
 
 // complete lets the shell complete the flags and arguments of a command and of those below it. path is the
 // path of the command, or empty for the root command of a program.
 func (s *settings) complete(c *cobra.Command, path string) {
 	if c.ValidArgsFunction == nil && len(c.ValidArgs) == 0 {
-		c.ValidArgsFunction = s.completeWith(completions()[path]...)
+		c.ValidArgsFunction = s.completeWith(completions[path]...)
 	}
 	for name, f := range map[string]cobra.CompletionFunc{
 		"write-out": cobra.FixedCompletions(cli.Formats, cobra.ShellCompDirectiveNoFileComp),

@@ -11,7 +11,7 @@ import (
 func TestCompletionsHaveCommands(t *testing.T) {
 	root := &cobra.Command{Use: "coordd"}
 	root.AddCommand(commands(&settings{})...)
-	for path, values := range completions() {
+	for path, values := range completions {
 		c, rest, err := root.Find(strings.Fields(path))
 		if err != nil || len(rest) > 0 || !c.Runnable() {
 			t.Errorf("%s is not a command: %v", path, err)

@@ -33,21 +33,40 @@ type settings struct {
 }
 
 // Commands returns new sub-commands for a root command.
-func Commands() []*cobra.Command {
-	return commands(&settings{lookup: os.LookupEnv, packaged: offline.PackagedMember})
+func Commands() []*cobra.Command { return commands(newSettings()) }
+
+// ForCluster returns one of the [Commands] for a running cluster, or nil if none has that name. It takes a small part
+// of the time of Commands, which matters to scripts that run many short commands.
+func ForCluster(name string) *cobra.Command {
+	s := newSettings()
+	for _, c := range s.clusterCommands() {
+		if c.Name() == name {
+			s.register(c.PersistentFlags())
+			return s.ready(c)
+		}
+	}
+	return nil
 }
 
-// commands returns the sub-commands with the given settings.
-func commands(s *settings) []*cobra.Command {
+func newSettings() *settings {
+	return &settings{lookup: os.LookupEnv, packaged: offline.PackagedMember}
+}
+
+// clusterCommands returns the commands for a running cluster, without the shared flags.
+func (s *settings) clusterCommands() []*cobra.Command {
 	list := s.online(
 		newGet(s), newPut(s), newDel(s), newTxn(s), newWatch(s), newCompaction(s), newHistory(s), newRevert(s),
 		newLease(s), newMember(s), newEndpoint(s), newAlarm(s), newMoveLeader(s), newDowngrade(s), newDefrag(s), newSnapshot(s),
 		newLock(s), newLocks(s), newElect(s), newMakeMirror(s), newBench(s), newAuth(s), newUser(s), newRole(s), newQuota(s), newTenant(s),
 		newRun(s), newRender(s), newLs(s), newDump(s), newLoad(s), offline.NewRejoin(s.forFiles(), rejoinedCluster{s}))
-	list = append(append(list, s.online(newStatus(s), newTop(s), newConsole(s))...), newDoctor(s), newCredentials(s))
-	for _, c := range list {
+	return append(append(list, s.online(newStatus(s), newTop(s), newConsole(s))...), newDoctor(s), newCredentials(s))
+}
+
+// commands returns the sub-commands with the given settings.
+func commands(s *settings) (list []*cobra.Command) {
+	for _, c := range s.clusterCommands() {
 		s.register(c.PersistentFlags())
-		prepare(c)
+		list = append(list, s.ready(c))
 	}
 	files := s.forFiles()
 	backup := offline.NewBackup(files)
@@ -63,17 +82,20 @@ func commands(s *settings) []*cobra.Command {
 		offline.NewRemoveDamaged(files), offline.NewRebuild(files),
 	} {
 		s.registerOutput(c.PersistentFlags())
-		prepare(s.offline(c))
-		list = append(list, c)
-	}
-	for _, c := range list {
-		s.complete(c, c.Name())
-		cli.ReadAsTyped(c)
-		if slices.Contains(etcdCommands, c.Name()) {
-			keepRawInPipes(c, "etcdctl "+c.Name())
-		}
+		list = append(list, s.ready(s.offline(c)))
 	}
 	return list
+}
+
+// ready completes a command that has all its flags, and returns it.
+func (s *settings) ready(c *cobra.Command) *cobra.Command {
+	prepare(c)
+	s.complete(c, c.Name())
+	cli.ReadAsTyped(c)
+	if slices.Contains(etcdCommands, c.Name()) {
+		keepRawInPipes(c, "etcdctl "+c.Name())
+	}
+	return c
 }
 
 // online makes the commands of a list ready to use a cluster: they take missing flags from the
