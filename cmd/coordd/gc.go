@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coordd/coordd/cmd/coordd/firstgc"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -86,6 +87,7 @@ type sentinel struct{ _ [16]byte }
 
 // tuneGC starts a tuner for the member with a data directory, unless the environment configures the garbage collector.
 func tuneGC(environ []string, dataDir string) *gcTuner {
+	firstgc.Resume()
 	t := &gcTuner{current: gcPercent, file: datadir.Dir{Root: dataDir}.Data()}
 	for _, e := range environ {
 		if strings.HasPrefix(e, "GOGC=") || strings.HasPrefix(e, "GOMEMLIMIT=") {
