@@ -46,6 +46,14 @@ func TestFind(t *testing.T) {
 				t.Errorf("%+v: got %s", test, got)
 			}
 		}
+		// Each call visits all leased keys, so the number of calls must not grow with a few thousand names.
+		const many = 1500
+		for i := range many {
+			put(keyOf(fmt.Appendf(nil, "many/%d", i), a), a)
+		}
+		if f := find("many/", "", 0); len(f.Suffixes) != many || f.More != 0 {
+			t.Errorf("got %d short names and %d more", len(f.Suffixes), f.More)
+		}
 		for i := range 3 {
 			put(keyOf(fmt.Appendf(nil, "long%d%s", i, strings.Repeat("x", maxFoundBytes/2)), a), a)
 		}
