@@ -137,11 +137,15 @@ func (p *pass) full(rev, last int64) bool {
 // store does not allow reads inside History.
 func (p *pass) readHistory() {
 	last := p.from - 1
+	begin := 0 // index of the first event of the revision last
 	p.err = p.store.History(p.from, p.to, func(src mvcc.Event) bool {
 		if p.full(src.Rev.Main, last) {
 			return false
 		}
-		last = src.Rev.Main
+		if src.Rev.Main != last {
+			last = src.Rev.Main
+			begin = len(p.events)
+		}
 		probe, wanted, withPrev := event{rev: last, tombstone: src.Tombstone}, false, false
 		p.index.match(src.Key, func(w *watcher) {
 			if w.wants(&probe) {
@@ -156,9 +160,27 @@ func (p *pass) readHistory() {
 			if withPrev && !e.created { // a guess for that pair; what does not fit into the pass is read again
 				p.bytes += len(src.Row)
 			}
+			p.keepTail(begin)
 		}
 		return true
 	})
+}
+
+// keepTail drops events of one revision, p.events[begin:], if the only member of the pass does not need them. It lets
+// them grow to twice the tail, so that it moves each event at most once.
+func (p *pass) keepTail(begin int) {
+	if len(p.members) != 1 {
+		return
+	}
+	tail := p.members[0].tail
+	if tail <= 0 || int64(len(p.events)-begin)/2 < tail {
+		return
+	}
+	end := len(p.events) - int(tail)
+	for _, e := range p.events[begin:end] {
+		p.bytes -= e.size()
+	}
+	p.events = slices.Delete(p.events, begin, end)
 }
 
 // deliver stages the events for the members that want them, until the pass is full. last is the revision before them.

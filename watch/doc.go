@@ -47,6 +47,9 @@
 // otherwise. The watchers of a pass that reaches the hub's revision become live. This happens under the lock that Publish
 // takes, so that no event is lost in between.
 //
+// A watcher with [CreateOptions].Tail is the only one that can miss events. If a pass reads the store's history for it
+// alone, the pass drops the early events of large revisions.
+//
 // Compaction does not affect a lagging watcher whose events are still in the ring. A watcher that needs older history is
 // cancelled once the compacted revision is greater than the next revision that it needs. History at the compacted revision
 // itself is complete, including deletes. A create from before the compacted revision is first answered, and then cancelled,

@@ -101,6 +101,7 @@ type CreateOptions struct {
 	NoDelete bool  // leave out deletes
 	Progress bool  // send progress notices when there are no events
 	Fragment bool  // split large responses
+	Tail     int64 // if positive, only that many of the last events of each revision are needed
 }
 
 // Open returns a new stream. If the hub is closed or suspended, the methods of the stream return ErrHubClosed.

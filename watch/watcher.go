@@ -34,6 +34,7 @@ type watcher struct {
 	noDelete bool
 	fragment bool
 	progress bool
+	tail     int64
 
 	// Guarded by Hub.mu.
 	state state
@@ -63,6 +64,7 @@ func newWatcher(s *Stream, id int64, o CreateOptions) *watcher {
 		noDelete: o.NoDelete,
 		fragment: o.Fragment,
 		progress: o.Progress,
+		tail:     o.Tail,
 	}
 	w.keys, w.single = o.keys()
 	if id != 0 {

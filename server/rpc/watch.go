@@ -174,6 +174,7 @@ func (s *WatchService) create(ctx context.Context, ws *watch.Stream, r *rpcpb.Wa
 		Expired:  r.GetExpired(),
 		Progress: r.GetProgressNotify(),
 		Fragment: r.GetFragment(),
+		Tail:     r.GetTail(),
 	}
 	for _, f := range r.GetFilters() {
 		switch f {
