@@ -22,8 +22,9 @@
 // window and takes its newer part, so the number of events that it reads hardly depends on the history.
 // The server still reads all rows from the start of a window to the next event after it.
 //
-// [HistoryKeys.List] walks to the start of the newest events, and keeps only their positions. [History.Each]
-// then watches from that start.
+// [HistoryKeys.List] walks to the start of the newest events, and keeps only their revisions. [History.Each]
+// then watches from that start. Both ask for no more events of a revision than the limit needs. A server may ignore
+// that, so the start is counted from the end of its revision.
 //
 // # Invariants
 //

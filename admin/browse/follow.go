@@ -73,6 +73,19 @@ func (f *HistoryFollower) Until(ctx context.Context, rev int64, visit func(*kvpb
 	}
 }
 
+// skipToLast drops the events up to revision rev, except for the last n.
+func (f *HistoryFollower) skipToLast(ctx context.Context, rev int64, n int) error {
+	var last []*kvpb.Event
+	err := f.Until(ctx, rev, func(e *kvpb.Event) error {
+		if last = append(last, e); len(last) > n {
+			last = last[1:]
+		}
+		return nil
+	})
+	f.pending = append(last, f.pending...)
+	return err
+}
+
 // next waits for a response, and requests progress notifications meanwhile.
 func (f *HistoryFollower) next(ctx context.Context) (*client.WatchResponse, error) {
 	begin := time.Now()

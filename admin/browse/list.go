@@ -33,14 +33,11 @@ type History struct {
 	from     int64
 	// survivors are versions from before the compacted revision. They lack their values, and the oldest is first.
 	survivors []*kvpb.KeyValue
-	// start is the position of the first event.
-	start position
-}
-
-// position identifies an event by its revision, and the number of events before it in that revision.
-type position struct {
-	rev   int64
-	index int
+	// start is the revision of the first event. If startEvents is not 0, only that many of its last events are listed.
+	start       int64
+	startEvents int
+	// tail is the number of last events that are needed of any revision; 0 for all.
+	tail int64
 }
 
 // List finds the versions that q selects.
@@ -67,7 +64,7 @@ func (k HistoryKeys) List(ctx context.Context, q HistoryQuery) (*History, error)
 	if l.Revision < l.Compacted {
 		return nil, fmt.Errorf("cannot read revision %d, because the history begins at revision %d: %w", q.To, l.Compacted, errs.ErrCompacted)
 	}
-	l.start.rev = min(max(l.Compacted, q.From, 1), l.Revision+1)
+	l.start = min(max(l.Compacted, q.From, 1), l.Revision+1)
 	events := 0
 	if q.Limit > 0 {
 		if events, err = l.findStart(ctx, q.Limit, current); err != nil {
@@ -88,20 +85,17 @@ func (k HistoryKeys) List(ctx context.Context, q HistoryQuery) (*History, error)
 
 // findStart moves the start to the first of the newest limit events, and returns their number.
 func (l *History) findStart(ctx context.Context, limit int, current int64) (events int, err error) {
-	oldest := l.start.rev
-	l.start = position{rev: l.Revision + 1}
+	oldest := l.start
+	l.start = l.Revision + 1
+	l.tail = int64(limit) + 1 // one more event shows that older ones exist
 	for w := (HistoryWalk{Last: l.Revision}); w.Last >= oldest && !l.More; {
-		var newest []position // in this window
-		var at position
+		var newest []int64 // the revision of each event in this window
 		more := false
 		whole, err := w.Step(ctx, []HistoryKeys{l.keys}, oldest, max(current, l.Revision), func(e *kvpb.Event) {
-			if at.index++; at.rev != e.Kv.ModRevision {
-				at = position{rev: e.Kv.ModRevision}
-			}
-			if newest = append(newest, at); events+len(newest) > limit {
+			if newest = append(newest, e.Kv.ModRevision); events+len(newest) > limit {
 				newest, more = newest[1:], true
 			}
-		})
+		}, client.WithTail(l.tail))
 		if err != nil {
 			return 0, err
 		}
@@ -110,6 +104,7 @@ func (l *History) findStart(ctx context.Context, limit int, current int64) (even
 		}
 		if events, l.More = events+len(newest), more; len(newest) > 0 {
 			l.start = newest[0]
+			l.startEvents, _ = slices.BinarySearch(newest, l.start+1)
 		}
 	}
 	return events, nil
@@ -158,16 +153,14 @@ func (l *History) Each(ctx context.Context, visit func([]*kvpb.Event) error) err
 			return err
 		}
 	}
-	f := l.keys.Follow(ctx, l.start.rev)
+	f := l.keys.Follow(ctx, l.start, client.WithTail(l.tail))
 	defer f.Close()
-	skip := l.start.index
-	err := f.Until(ctx, l.Revision, func(e *kvpb.Event) error {
-		if skip--; skip >= 0 {
-			return nil
+	if l.startEvents > 0 {
+		if err := f.skipToLast(ctx, l.start, l.startEvents); err != nil {
+			return err
 		}
-		return add(e)
-	})
-	if err != nil {
+	}
+	if err := f.Until(ctx, l.Revision, add); err != nil {
 		return err
 	}
 	return flush()

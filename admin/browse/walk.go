@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/pkg/fanout"
 )
 
@@ -35,7 +36,7 @@ type HistoryWalk struct {
 
 // Step calls visit for the events in the next window, and moves the walk before it. The window begins
 // at oldest or later, and current is the revision of the cluster. The calls of visit do not overlap. The
-// events of each set are in order, and the sets must have no key in common.
+// events of each set are in order, and the sets must have no key in common. The options apply to the watches.
 //
 // Step reports whether it has visited the whole window. If not, the caller must drop these events. The
 // next step then has a smaller window. After an error, the walk is unchanged.
@@ -44,6 +45,7 @@ func (w *HistoryWalk) Step(
 	sets []HistoryKeys,
 	oldest, current int64,
 	visit func(*kvpb.Event),
+	opts ...client.WatchOption,
 ) (whole bool, err error) {
 	window := w.Window
 	if window <= 0 {
@@ -57,7 +59,7 @@ func (w *HistoryWalk) Step(
 	var mu sync.Mutex // guards cost, crowded and the calls of visit
 	var cost, crowded int64
 	err = fanout.Do(ctx, sets, func(ctx context.Context, set HistoryKeys) error {
-		f, previous := set.Follow(ctx, first), first
+		f, previous := set.Follow(ctx, first, opts...), first
 		defer f.Close()
 		return f.Until(ctx, w.Last, func(e *kvpb.Event) error {
 			mu.Lock()
