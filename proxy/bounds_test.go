@@ -33,7 +33,7 @@ func TestCacheIsBounded(t *testing.T) {
 		}
 	}
 	for i := range maxReads + 10 {
-		for range 2 { // the second read opens a watch
+		for range 2 { // also in a full cache, the second read opens a watch
 			h.lookUp(topic{key: fmt.Sprint(i)}, "", 0)
 		}
 		check()
@@ -47,7 +47,10 @@ func TestCacheIsBounded(t *testing.T) {
 	for i := range 3 * maxCachedBytes / maxAnswerBytes {
 		where, request := topic{key: fmt.Sprint(maxReads - i%10)}, fmt.Sprint(i)
 		h.lookUp(where, request, 0)
-		h.lookUp(where, request, 0)
+		h.mu.Lock()
+		opened := h.reads[where].feed.opened
+		h.mu.Unlock()
+		<-opened
 		h.store(where, request, &rpcpb.RangeResponse{Header: &rpcpb.ResponseHeader{Revision: 1 << 40}, Kvs: []*kvpb.KeyValue{{Value: value}}})
 		if h.lookUp(where, request, 0) != nil {
 			stored++

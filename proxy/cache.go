@@ -12,9 +12,9 @@ import (
 
 // Bounds of the cache.
 const (
-	maxReads       = 1000     // number of topics
+	maxReads       = 4096     // number of topics
 	maxCachedBytes = 64 << 20 // size of all topics and answers
-	maxAnswerBytes = 1 << 20  // size of one answer
+	maxAnswerBytes = 2 << 20  // size of one answer
 	readsBytes     = 500      // memory of a topic or an answer besides its keys and values
 	// answerValidity is the time after which the cluster is asked again, in case the watch of the feed is cut off.
 	answerValidity = 10 * time.Second
@@ -22,11 +22,10 @@ const (
 	readsIdle = time.Minute
 )
 
-// reads has the answers to serializable reads of a topic. From the second read on, the main feed of the topic keeps
-// them valid. hub.mu guards it.
+// reads has the answers to serializable reads of a topic, which the main feed of the topic keeps valid. hub.mu guards it.
 type reads struct {
 	topic   topic
-	feed    *feed // nil until the second read
+	feed    *feed // nil until a further read is likely; see expect
 	answers map[string]*answerToRead
 	// bytes is the memory that the topic and all answers take.
 	bytes int
@@ -90,18 +89,12 @@ func (h *hub) lookUp(t topic, request string, seen int64) *rpcpb.RangeResponse {
 		h.recent.MoveToFront(r.place)
 	}
 	if r != nil && r.feed != nil {
-		if a := r.answers[request]; a != nil && time.Since(a.at) < answerValidity {
+		if a := r.answers[request]; a != nil && a.resp.Header.Revision >= r.feed.start && time.Since(a.at) < answerValidity {
 			// The feed had no events since the answer, so it is valid up to the revision of the feed.
 			if rev := max(a.resp.Header.Revision, r.feed.tail.to); rev >= seen {
 				h.metrics.hits.Inc()
-				header := &rpcpb.ResponseHeader{
-					ClusterId: a.resp.Header.ClusterId,
-					MemberId:  a.resp.Header.MemberId,
-					RaftTerm:  a.resp.Header.RaftTerm,
-					Revision:  rev,
-				}
 				return &rpcpb.RangeResponse{
-					Header: header,
+					Header: headerAt(a.resp.Header, rev),
 					Kvs:    a.resp.Kvs,
 					More:   a.resp.More,
 					Count:  a.resp.Count,
@@ -115,9 +108,12 @@ func (h *hub) lookUp(t topic, request string, seen int64) *rpcpb.RangeResponse {
 }
 
 // expect prepares the cache for the next read of a topic. r is nil if this is the first one.
+//
+// The watch of a single key costs less than another read. So it begins with the first read, unless the cache is full,
+// as during a scan. A range may have many events, and waits for its second read.
 func (h *hub) expect(t topic, r *reads) {
-	first := r == nil
-	if first {
+	likely := r != nil || t.end == "" && len(h.reads) < maxReads
+	if r == nil {
 		r = &reads{topic: t, answers: map[string]*answerToRead{}, used: time.Now()}
 		r.bytes = readsBytes + len(t.key) + len(t.end) + len(t.caller.token) + len(t.caller.authorization)
 		r.place = h.recent.PushFront(r)
@@ -129,28 +125,20 @@ func (h *hub) expect(t topic, r *reads) {
 			time.AfterFunc(readsIdle, h.expire)
 		}
 	}
-	g := h.groups[t]
-	if r.feed != nil || first && (g == nil || g.main == nil) {
-		return // a range that is read only once needs no watch
+	if g := h.groups[t]; r.feed == nil && (likely || g != nil && g.main != nil) {
+		r.feed = h.openMain(t)
+		r.feed.reads = r
 	}
-	if h.seen.Load() == 0 {
-		return // a watch without a start revision could begin after the answer
-	}
-	g = h.groupOf(t)
-	if g.main == nil {
-		g.main = h.open(g, t, h.seen.Load(), false)
-	}
-	r.feed = g.main
-	g.main.reads = r
 }
 
-// store adds an answer to the cache if the feed of the topic has all later events, and none yet.
+// store adds an answer to the cache if the feed of the topic has no later events yet. The feed may turn out to begin
+// after the answer, which lookUp checks.
 func (h *hub) store(t topic, request string, resp *rpcpb.RangeResponse) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r, rev := h.reads[t], resp.GetHeader().GetRevision()
 	size := resp.SizeVT() + len(request) + readsBytes + eventBytes*len(resp.Kvs)
-	if r == nil || r.feed == nil || rev < r.feed.start || rev < r.feed.changed || size > maxAnswerBytes {
+	if r == nil || r.feed == nil || rev < r.feed.changed || size > maxAnswerBytes {
 		return
 	}
 	if old := r.answers[request]; old != nil {

@@ -5,7 +5,7 @@
 //
 // A [Proxy] forwards each call to a healthy member, with the credentials of the client. It serves these calls itself:
 //
-//	Watch            watchers with the same topic share a feed (watch.go, feed.go, progress.go)
+//	Watch            watchers with the same topic share a feed (watch.go, feed.go, session.go, progress.go)
 //	Range            serializable reads may be answered from a cache, which a feed keeps valid (cache.go)
 //	LeaseKeepAlive   all renewals with the same credentials share a stream (renewals.go)
 //	MemberList       this proxy, or all that register with the cluster (members.go)
@@ -29,7 +29,10 @@
 //   - A feed is one watch of the cluster. It is a list of batches, to which its pump adds and from which its
 //     watchers read. Package client keeps the watch alive when members fail.
 //   - The main feed of a topic has reached the present. Late feeds read old events, for watchers that begin there
-//     or that were too slow. Their watchers move to the main feed when it has all that they still need.
+//     or that were too slow. A late feed that has caught up opens the main feed, if there is none. Its watchers move
+//     there when the main feed has all that they still need, and the late feed ends after the last one.
+//   - A session is one watch stream of the cluster. The main feeds of a caller share one, and its late feeds at most
+//     four others.
 //
 // # Invariants
 //
@@ -55,7 +58,7 @@
 //
 // If the second step lasts a second, or a watcher ends during it, the round begins again. No notice is sent before the
 // client has the last response of each watcher that has ended. Requests during a round share the next one. So the
-// proxy answers late where a member ignores a request.
+// proxy answers late where a member ignores a request. All feeds of a session share one request to the cluster.
 //
 // # Locks
 //
@@ -80,20 +83,20 @@
 //
 // The watchers of one client address may use 512 MiB, not counting events. The first one of each topic counts as 20 KiB.
 //
-// The cache has 64 MiB, for the last 1000 ranges that were read. An answer is used for ten seconds at most, in case
-// the watch of its feed is cut off. A range without reads for a minute is dropped.
+// The cache has 64 MiB, for the last 4096 keys or ranges that were read, and a feed for each. An answer is used for ten
+// seconds at most, in case the watch of its feed is cut off. A range without reads for a minute is dropped.
 //
 // The proxy reads no more requests of a client that does not read 64 answers of a watch stream, or 1024 renewals.
 //
 // # Goroutines and locks
 //
 // Each call has the goroutine of its handler. Those of watches and renewals have a second one, which receives. In
-// addition, there are a pump for each feed, two for each caller with renewals, one for each question for the
-// current revision, one for each stream whose lock is being released, one that keeps the registration,
-// one that checks the cluster (pages.go), and one while streams of clients require a leader (leader.go). Close
-// waits for all of them.
+// addition, there are a pump for each feed, those of package client for each session, two for each caller with
+// renewals, one for each question for the current revision, one for each stream whose lock is being released, one that
+// keeps the registration, one that checks the cluster (pages.go), and one while streams of clients require a leader
+// (leader.go). Close waits for all of them.
 //
-// hub.mu guards all feeds and watchers. renewals.mu guards the leases of a caller, and connection.mu the
+// hub.mu guards all sessions, feeds and watchers. renewals.mu guards the leases of a caller, and connection.mu the
 // connections of a client. None of them is held while another one is taken, or during a call that blocks.
 // Proxy.serving guards no data: it only lets Close wait for Serve.
 package proxy

@@ -30,9 +30,10 @@ const (
 	stuckTime = 10 * time.Second
 	// batchBytes and eventBytes are the memory of a batch and of an event besides its keys and values.
 	batchBytes, eventBytes = 100, 300
-	// progressInterval is the time after which a feed repeats its request for progress. A member answers only when
-	// it has sent all old events.
-	progressInterval = 100 * time.Millisecond
+	// createTimeout is the time after which a check replaces the answer to the first watch of a topic, which needs a leader.
+	createTimeout = time.Second
+	// refusedTime is the time after which late feeds try again to open a main feed that the cluster has refused.
+	refusedTime = 10 * time.Second
 )
 
 // topic is what the watchers of a feed have in common.
@@ -42,27 +43,32 @@ type topic struct {
 	prevKV   bool
 }
 
+// empty reports whether the range of the topic can have no keys.
+func (t topic) empty() bool { return t.end != "" && t.end != "\x00" && t.key >= t.end }
+
 // group has the feeds of a topic. hub.mu guards it.
 type group struct {
 	main    *feed      // has all events up to the present; nil if there is none
 	late    []*feed    // read old events
 	waiting []*watcher // wait until there are fewer late feeds
+	refused time.Time  // when the cluster last refused a feed
 }
 
 // feed is one watch of the cluster, whose events several watchers read. hub.mu guards its fields.
 type feed struct {
-	h      *hub
-	topic  topic
-	g      *group
-	ctx    context.Context // ends when the feed has no users
-	cancel context.CancelFunc
-	watch  *client.Watcher
+	h       *hub
+	topic   topic
+	g       *group
+	ctx     context.Context // ends when the feed has no users
+	cancel  context.CancelFunc
+	session *session
+	watch   *client.Watcher
 
 	oldest, tail *batch
 	watchers     map[*watcher]struct{}
 	reads        *reads                // answers that the feed keeps valid; may be nil
 	joining      int                   // number of new watchers that wait for opened
-	opened       chan struct{}         // closed when the cluster will send all later events, or the feed has ended
+	opened       chan struct{}         // closed when the cluster has accepted the watch, or the feed has ended
 	err          error                 // why the cluster has ended the watch, if opened is closed
 	start        int64                 // the feed has all events after this revision
 	changed      int64                 // revision of the last event
@@ -71,7 +77,6 @@ type feed struct {
 	asking       bool                  // a watcher waits for a progress notice
 	wanted       int64                 // asking ends with a notice of at least this revision
 	requested    int64                 // the value of wanted at the last request for progress
-	repeat       *time.Timer           // asks again; nil if nobody waits
 }
 
 // batch is an element of the list of events in a feed. Its events are never changed. A batch is freed when no watcher
@@ -92,6 +97,39 @@ func (h *hub) groupOf(t topic) *group {
 	return h.groups[t]
 }
 
+// openFirst opens the feed for a watcher with a start revision, or with 0, and counts the watcher as joining. It
+// returns nil if the topic has a feed already, or if the request is invalid.
+func (h *hub) openFirst(t topic, start int64) (f *feed) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.groups[t] != nil || t.empty() || start < 0 {
+		return nil
+	}
+	if start == 0 || start > h.seen.Load() {
+		f = h.openMain(t)
+	} else {
+		f = h.openLate(t, start)
+	}
+	f.joining++
+	return f
+}
+
+// await waits until the cluster has accepted the watch, and returns its header. It returns nil if the feed or ctx ends, or
+// after createTimeout.
+func (f *feed) await(ctx context.Context) *rpcpb.ResponseHeader {
+	select {
+	case <-f.opened:
+	case <-ctx.Done():
+	case <-time.After(createTimeout):
+	}
+	f.h.mu.Lock()
+	defer f.h.mu.Unlock()
+	if f.ctx.Err() != nil {
+		return nil
+	}
+	return f.header
+}
+
 // join makes a new watcher begin after the present revision. Until then it has no feed. If the cluster compacts its
 // history meanwhile, the watcher begins later. join returns an error of the cluster, or of ctx.
 func (h *hub) join(ctx context.Context, w *watcher) error {
@@ -103,14 +141,7 @@ func (h *hub) join(ctx context.Context, w *watcher) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for {
-		g := h.groupOf(w.topic)
-		if g.main == nil {
-			g.main = h.open(g, w.topic, 0, false)
-		}
-		f := g.main
-		if f.start != unknown && !f.isOpen() {
-			f.ask(0) // the watch began at an old revision, and can still fail
-		}
+		f := h.openMain(w.topic)
 		f.joining++
 		h.mu.Unlock()
 		select {
@@ -134,6 +165,15 @@ func (h *hub) join(ctx context.Context, w *watcher) error {
 	}
 }
 
+// resume attaches a new watcher that has a start revision.
+func (h *hub) resume(w *watcher) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !w.gone {
+		h.attach(w)
+	}
+}
+
 // isOpen reports whether opened is closed.
 func (f *feed) isOpen() bool {
 	select {
@@ -147,17 +187,19 @@ func (f *feed) isOpen() bool {
 // unknown is the start of a feed whose watch begins with the next event, until the cluster has started it.
 const unknown = math.MaxInt64
 
-// begin records the revision after which a watch without a start revision began.
+// begin records that the cluster has accepted the watch of a feed, and where a watch without a start revision began.
 func (h *hub) begin(f *feed, r *client.WatchResponse) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if f.ctx.Err() != nil || f.start != unknown {
+	if f.ctx.Err() != nil {
 		return
 	}
-	h.see(r.Revision)
+	h.see(r.Header.GetRevision())
 	f.header = r.Header
-	f.start = r.Revision
-	f.tail.to = r.Revision
+	if f.start == unknown {
+		f.start = r.Revision
+		f.tail.to = r.Revision
+	}
 	close(f.opened)
 }
 
@@ -168,20 +210,10 @@ func (f *feed) retains(next int64) bool { return f != nil && f.oldest.to < next 
 // many late feeds, w waits.
 func (h *hub) attach(w *watcher) {
 	g := h.groupOf(w.topic)
-	switch {
-	case g.main.retains(w.next):
+	if g.main.retains(w.next) {
 		g.main.add(w)
-	case g.main == nil && w.next > h.seen.Load():
-		// A watch that begins in the future would get no progress notices before, so the feed has one old revision.
-		g.main = h.open(g, w.topic, h.seen.Load(), false)
-		g.main.add(w)
-	default:
-		h.attachLate(g, w)
+		return
 	}
-}
-
-// attachLate makes w a watcher of a late feed.
-func (h *hub) attachLate(g *group, w *watcher) {
 	full := len(g.late) >= maxLate
 	for _, f := range g.late {
 		if f.retains(w.next) && (full || w.next-f.tail.to <= nearBy) {
@@ -194,10 +226,21 @@ func (h *hub) attachLate(g *group, w *watcher) {
 		g.waiting = append(g.waiting, w)
 		return
 	}
-	f := h.open(g, w.topic, min(w.next, h.seen.Load()), true) // not in the future, for the reason in attach
-	g.late = append(g.late, f)
-	f.ask(0) // the answer comes when there are no more old events
-	f.add(w)
+	// A watch that begins in the future would get no progress notices before, and nor would the others of its session.
+	h.openLate(w.topic, min(w.next, h.seen.Load())).add(w)
+}
+
+// changeOver moves a watcher that has read all of its late feed to the main feed, if that has all later events.
+// Otherwise it asks for a progress notice, which comes when there are no more old events.
+func (f *feed) changeOver(w *watcher) {
+	main := f.g.main
+	if !main.retains(w.next) {
+		f.session.poll(f)
+		return
+	}
+	main.add(w)
+	f.drop(w)
+	w.stream.enqueue(w)
 }
 
 // add makes w a watcher of the feed, which must retain its next revision.
@@ -211,13 +254,30 @@ func (f *feed) add(w *watcher) {
 	w.askFeed()
 }
 
-// open starts a feed with the events from a revision on, or with the next event if from is 0. A late feed has a watch
-// stream of its own, because members send no progress notices over a stream with a watch that needs old events.
-func (h *hub) open(g *group, t topic, from int64, late bool) *feed {
+// openMain returns the main feed of a topic. If there is none, it opens one that begins with the next event.
+func (h *hub) openMain(t topic) *feed {
+	g := h.groupOf(t)
+	if g.main == nil {
+		g.main = h.open(g, t, 0)
+	}
+	return g.main
+}
+
+// openLate opens a late feed with the events from a revision on.
+func (h *hub) openLate(t topic, from int64) *feed {
+	g := h.groupOf(t)
+	f := h.open(g, t, from)
+	g.late = append(g.late, f)
+	return f
+}
+
+// open starts a late feed with the events from a revision on, or a main feed if from is 0.
+func (h *hub) open(g *group, t topic, from int64) *feed {
 	f := &feed{
 		h:        h,
 		topic:    t,
 		g:        g,
+		session:  h.session(sessionKind{caller: t.caller, late: from != 0}),
 		watchers: map[*watcher]struct{}{},
 		room:     make(chan struct{}, 1),
 		opened:   make(chan struct{}),
@@ -228,7 +288,6 @@ func (h *hub) open(g *group, t topic, from int64, late bool) *feed {
 	f.oldest = &batch{to: f.start}
 	f.tail = f.oldest
 	f.ctx, f.cancel = context.WithCancel(h.ctx)
-	s := h.session(t.caller)
 	opts := []client.WatchOption{client.WithRev(from), client.WithProgressNotify(), client.WithCreatedNotify()}
 	if t.end != "" {
 		opts = append(opts, client.WithRange(t.end))
@@ -236,16 +295,13 @@ func (h *hub) open(g *group, t topic, from int64, late bool) *feed {
 	if t.prevKV {
 		opts = append(opts, client.WithPrevKV())
 	}
-	if late {
-		opts = append(opts, client.WithOwnStream())
-	}
-	f.watch = s.c.Watch(f.ctx, t.key, opts...)
+	f.watch = f.session.c.Watch(context.Background(), t.key, opts...) // closed after the pump
 	h.metrics.feeds.Inc()
 	h.wg.Go(func() {
 		f.pump()
 		f.watch.Close()
 		h.metrics.feeds.Dec()
-		h.release(s)
+		f.session.release()
 	})
 	return f
 }
@@ -256,24 +312,32 @@ func (h *hub) leave(w *watcher) {
 	if f == nil {
 		return
 	}
-	delete(f.watchers, w)
 	w.feed = nil
 	w.at = nil
+	f.drop(w)
+}
+
+// drop removes w from the watchers of the feed, and closes the feed if it has no users left.
+func (f *feed) drop(w *watcher) {
+	delete(f.watchers, w)
 	f.wake()
 	f.closeUnused()
 }
 
 // closeUnused closes the feed if it has no users. Watchers that wait for a late feed get the next one.
 func (f *feed) closeUnused() {
-	if len(f.watchers) > 0 || f.reads != nil || f.joining > 0 {
-		return
+	if !f.awaitsWatchers() && len(f.watchers) == 0 && f.reads == nil {
+		f.remove()
 	}
-	f.remove()
 }
+
+// awaitsWatchers reports whether new watchers, or those of late feeds, are about to join the feed.
+func (f *feed) awaitsWatchers() bool { return f.joining > 0 || f == f.g.main && len(f.g.late) > 0 }
 
 // remove closes the feed.
 func (f *feed) remove() {
 	f.cancel()
+	delete(f.session.waiting, f)
 	if !f.isOpen() {
 		close(f.opened)
 	}
@@ -293,6 +357,9 @@ func (f *feed) remove() {
 		for _, w := range waiting {
 			w.stream.enqueue(w)
 		}
+	}
+	if g.main != nil {
+		g.main.closeUnused()
 	}
 	if g.main == nil && len(g.late) == 0 && len(g.waiting) == 0 && f.h.groups[f.topic] == g {
 		delete(f.h.groups, f.topic)
@@ -324,47 +391,40 @@ func (f *feed) pump() {
 func (f *feed) ask(rev int64) {
 	f.wanted = max(f.wanted, rev)
 	if !f.asking {
-		f.request()
+		f.asking = true
+		f.session.hurry(f)
 	}
 }
 
-// request sends a request for progress, and makes sure that askAgain follows. hub.mu is held.
-func (f *feed) request() {
-	f.asking = true
-	f.requested = f.wanted
-	f.watch.RequestProgress()
-	if f.repeat == nil {
-		f.repeat = time.AfterFunc(progressInterval, f.askAgain)
+// noticed handles a progress notice of the cluster, which is the tail of the feed.
+func (f *feed) noticed() {
+	f.asking = f.tail.to < f.wanted
+	switch {
+	case !f.asking:
+		delete(f.session.waiting, f)
+	case f.requested < f.wanted: // the request was too early; for a member that lags, the session repeats it
+		f.session.hurry(f)
 	}
-}
-
-// askAgain continues ask. A late feed asks until it has no watchers, or is the main one.
-func (f *feed) askAgain() {
-	f.h.mu.Lock()
-	defer f.h.mu.Unlock()
-	f.repeat = nil
-	if f.ctx.Err() == nil && (f.asking || f.g.main != f) {
-		f.request()
+	if f.g.main == nil && time.Since(f.g.refused) >= refusedTime { // there are no more old events
+		f.h.openMain(f.topic)
 	}
 }
 
 // waitRoom waits until the fastest watcher is not far behind. It returns false when the feed is closed.
 func (f *feed) waitRoom() bool {
-	stuck := time.NewTimer(stuckTime)
-	defer stuck.Stop()
-	for f.ctx.Err() == nil {
-		if !f.full() {
-			return true
+	var stuck <-chan time.Time
+	for f.ctx.Err() == nil && f.full() {
+		if stuck == nil {
+			stuck = time.Tick(stuckTime)
 		}
 		select {
 		case <-f.room:
 		case <-f.ctx.Done():
-		case <-stuck.C:
+		case <-stuck:
 			f.h.endStuck(f)
-			stuck.Reset(stuckTime)
 		}
 	}
-	return false
+	return f.ctx.Err() == nil
 }
 
 // full reports whether even the fastest watcher is far behind.
@@ -422,10 +482,11 @@ func (h *hub) publish(f *feed, r *client.WatchResponse) {
 	}
 	f.tail.next = b
 	f.tail = b
-	if !f.isOpen() {
-		close(f.opened)
+	kept := min(keptBytes, h.behind())
+	if len(f.watchers) == 0 && !f.awaitsWatchers() { // the cache needs no events
+		kept = 0
 	}
-	for f.tail.end-f.oldest.end > min(keptBytes, h.behind()) && f.oldest.next != nil {
+	for f.tail.end-f.oldest.end > kept && f.oldest.next != nil {
 		f.oldest = f.oldest.next
 	}
 	if len(r.Events) > 0 {
@@ -435,13 +496,7 @@ func (h *hub) publish(f *feed, r *client.WatchResponse) {
 		}
 		h.metrics.events.Add(float64(len(r.Events) * max(len(f.watchers)-1, 0)))
 	} else {
-		f.asking = b.to < f.wanted
-		if f.asking && f.requested < f.wanted { // the request was too early; a member that lags is left to askAgain
-			f.request()
-		}
-		if f.g.main == nil { // there are no more old events
-			f.g.promote(f)
-		}
+		f.noticed()
 	}
 	lead, behind := f.lead(), h.behind()
 	for w := range f.watchers {
@@ -452,12 +507,6 @@ func (h *hub) publish(f *feed, r *client.WatchResponse) {
 	}
 }
 
-// promote makes a late feed the main one.
-func (g *group) promote(f *feed) {
-	g.late = slices.DeleteFunc(g.late, func(other *feed) bool { return other == f })
-	g.main = f
-}
-
 // fail ends the watchers of a feed whose watch the cluster has ended.
 func (h *hub) fail(f *feed, err error) {
 	h.mu.Lock()
@@ -466,6 +515,8 @@ func (h *hub) fail(f *feed, err error) {
 	compacted, known := errors.AsType[*client.CompactedError](err)
 	if known {
 		h.see(compacted.CompactRevision)
+	} else {
+		f.g.refused = time.Now()
 	}
 	for w := range f.watchers {
 		switch {

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/pkg/dial"
 	"github.com/coordd/coordd/protocol"
 )
@@ -40,8 +39,8 @@ type hub struct {
 	mu       sync.Mutex
 	streams  map[*stream]struct{} // watch streams of clients
 	groups   map[topic]*group
-	sessions map[caller]*session
-	checks   map[topic]*check // the next check of each topic that is being checked, or nil
+	sessions map[sessionKind][]*session // the newest one is last
+	checks   map[topic]*check           // the next check of each topic that is being checked, or nil
 	renewals map[caller]*renewals
 	reads    map[topic]*reads
 	// recent lists all values of reads. The least recently used one is last.
@@ -63,7 +62,7 @@ func newHub(ctx context.Context, wg *sync.WaitGroup, conn grpc.ClientConnInterfa
 		maxBehind:  maxBehind,
 		streams:    map[*stream]struct{}{},
 		groups:     map[topic]*group{},
-		sessions:   map[caller]*session{},
+		sessions:   map[sessionKind][]*session{},
 		checks:     map[topic]*check{},
 		renewals:   map[caller]*renewals{},
 		reads:      map[topic]*reads{},
@@ -82,42 +81,6 @@ func raise(v *atomic.Int64, n int64) {
 	}
 }
 
-// session is a client of the cluster with the rights of one caller. All feeds of the caller share its watch stream.
-type session struct {
-	caller caller
-	c      *client.Client
-	refs   int // guarded by hub.mu
-}
-
-// session returns the session of a caller. h.mu is held, and release must be called for each call.
-func (h *hub) session(c caller) *session {
-	s := h.sessions[c]
-	if s == nil {
-		inner, err := client.NewFromConn(callerConn{h.conn, c}, client.WithWatchBufferBytes(1<<20))
-		if err != nil {
-			panic(err) // the options are valid, and there is a connection
-		}
-		s = &session{caller: c, c: inner}
-		h.sessions[c] = s
-	}
-	s.refs++
-	return s
-}
-
-// release ends a use of a session, and closes it after the last one.
-func (h *hub) release(s *session) {
-	h.mu.Lock()
-	s.refs--
-	last := s.refs == 0
-	if last {
-		delete(h.sessions, s.caller)
-	}
-	h.mu.Unlock()
-	if last {
-		_ = s.c.Close() // returns nil
-	}
-}
-
 // check is a question for the current revision of the cluster, which also finds out whether a caller may read a range.
 type check struct {
 	done   chan struct{} // closed when the fields below are set
@@ -131,6 +94,29 @@ const checkTimeout = 10 * time.Second
 // withCheckTimeout returns a context that ends after checkTimeout, not counting the time in which the proxy waits for DNS.
 func withCheckTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return dial.WithTimeoutFor(ctx, time.Now(), checkTimeout, dial.AnyName)
+}
+
+// permit returns the header of a response of the cluster, or an error if the caller may not read the range of the
+// topic. start is the start revision of the new watcher. The caller must call done when the watcher has its feed.
+//
+// If the topic has no feed, permit opens the one that the watcher will need. The answer of the cluster then shows all
+// that a check would.
+func (h *hub) permit(ctx context.Context, t topic, start int64) (_ *rpcpb.ResponseHeader, done func(), _ error) {
+	before := h.seen.Load()
+	done = func() {}
+	if f := h.openFirst(t, start); f != nil {
+		done = func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			f.joining--
+			f.closeUnused()
+		}
+		if header := f.await(ctx); header != nil && header.Revision >= before {
+			return header, done, nil
+		}
+	}
+	header, err := h.current(ctx, t)
+	return header, done, err
 }
 
 // current returns the header of a response of the cluster. It returns an error if the caller may not read the range of

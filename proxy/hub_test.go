@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 
@@ -37,22 +38,21 @@ func testStream(h *hub) *stream {
 	return &stream{h: h, end: func(error) {}, answers: make(chan answer, maxAnswers), wake: make(chan struct{}, 1), watchers: map[int64]*watcher{}}
 }
 
-// A response that arrives while its feed is closed does not make it the main feed, whose watchers would get nothing.
+// A response that arrives while its feed is closed opens no main feed, which nobody might close.
 func TestClosedFeedStaysClosed(t *testing.T) {
 	h := testHub(t)
 	h.mu.Lock()
-	g, s := &group{}, testStream(h)
-	h.groups[topic{key: "k"}] = g
-	closed, open := h.open(g, topic{key: "k"}, 1, true), h.open(g, topic{key: "k"}, 1, true)
-	g.late = []*feed{closed, open}
+	h.conn = downConn{}
+	s := testStream(h)
+	closed, open := h.openLate(topic{key: "k"}, 1), h.openLate(topic{key: "k"}, 1)
 	open.add(&watcher{stream: s, topic: topic{key: "k"}, next: 1})
 	closed.remove()
 	h.mu.Unlock()
 	h.publish(closed, &client.WatchResponse{Revision: 1})
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if g.main == closed {
-		t.Error("a closed feed is the main one")
+	if closed.g.main != nil {
+		t.Error("a closed feed has opened a main one")
 	}
 	open.remove()
 }
@@ -130,22 +130,43 @@ func TestDelayedProgress(t *testing.T) {
 	h.drop(s)
 }
 
-// Before the proxy knows a revision, it cannot know from which one on a watch has all events. So it caches nothing.
+// An answer is used only when the watch of its feed is known to have all later events.
 func TestFirstReads(t *testing.T) {
-	h, where := testHub(t), topic{key: "k"}
-	answer := &rpcpb.RangeResponse{Header: &rpcpb.ResponseHeader{Revision: 1}}
-	for range 3 { // reads at the same time, before the first answer
+	for start, cached := range map[int64]bool{4: true, 5: true, 6: false} {
+		h, where := testHub(t), topic{key: "k"}
+		h.conn = downConn{}
 		h.lookUp(where, "", 0)
+		h.store(where, "", &rpcpb.RangeResponse{Header: &rpcpb.ResponseHeader{Revision: 5}})
+		if r := h.lookUp(where, "", 0); r != nil {
+			t.Errorf("answer %v from the cache, whose watch has not begun", r)
+		}
+		h.begin(h.reads[where].feed, &client.WatchResponse{Created: true, Revision: start})
+		if r := h.lookUp(where, "", 0); (r != nil) != cached {
+			t.Errorf("the watch began after revision %d, and the cache answers %v", start, r)
+		}
 	}
-	h.store(where, "", answer)
-	if r := h.lookUp(where, "", 0); r != nil {
-		t.Errorf("answer %v from the cache, whose watch began at an unknown revision", r)
+}
+
+// A read that is unlikely to be repeated costs no watch: the first one of a range, and that of a key in a full cache.
+func TestWhichReadsOpenWatches(t *testing.T) {
+	h := testHub(t)
+	h.conn = downConn{}
+	watched := func(where topic) bool {
+		h.lookUp(where, "", 0)
+		return h.reads[where].feed != nil
 	}
-	h.see(1)
-	h.lookUp(where, "", 0)
-	h.store(where, "", answer)
-	if h.lookUp(where, "", 0) == nil {
-		t.Error("the cache does not work")
+	if !watched(topic{key: "key"}) {
+		t.Error("the first read of a key opens no watch")
+	}
+	for i := range maxReads {
+		if watched(topic{key: fmt.Sprint(i), end: "z"}) {
+			t.Fatal("the first read of a range opens a watch")
+		}
+	}
+	for _, where := range []topic{{key: "a", end: "z"}, {key: "a"}} {
+		if first, second := watched(where), watched(where); first || !second {
+			t.Errorf("%v in a full cache: watched after the first read %t, after the second %t", where, first, second)
+		}
 	}
 }
 
@@ -185,7 +206,7 @@ func (c *call) SendMsg(m any) error      { c.resp = m.(proto.Message); return ni
 // A client does not get an answer from a member that has not yet applied its last write.
 func TestReadAfterWrite(t *testing.T) {
 	h := testHub(t)
-	h.conn = lateMember{}
+	h.conn = lateMember{downConn{}}
 	p := &Proxy{hub: h, conn: h.conn, draining: t.Context()}
 	c := &connection{p: p}
 	c.seen.Store(10)
@@ -251,8 +272,6 @@ func TestWatchFromNow(t *testing.T) {
 			must.OK(t, err)
 		}}
 		if cached {
-			h.see(1)
-			h.lookUp(topic{key: "k"}, "", 0)
 			h.lookUp(topic{key: "k"}, "", 0)
 		}
 		s := testStream(h)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
@@ -189,19 +190,49 @@ func TestProgressAtLateFeed(t *testing.T) {
 	h, ctx := testHub(t), testnode.Context(t)
 	s, where := testStream(h), topic{key: "k"}
 	defer h.drop(s)
-	a, err := s.create(ctx, caller{}, &rpcpb.WatchCreateRequest{Key: []byte(where.key), StartRevision: 2})
+	w := &watcher{stream: s, topic: where, next: 2}
+	refused, err := s.add(w, 0)
+	must.OK(t, refused)
 	must.OK(t, err)
+	h.see(1)
 	h.mu.Lock()
-	g := h.groupOf(where)
-	g.main = h.open(g, where, 0, false)
-	h.attach(a.w)
-	g.main.remove()
+	main := h.openMain(where)
+	h.attach(w)
+	main.remove()
 	h.mu.Unlock()
-	s.begin(a.w)
+	s.begin(w)
 	h.askProgress(s)
 	if r := s.next(t, ctx); r.WatchId != watch.NoID || r.Header.Revision != 1 {
 		t.Errorf("response %v", r)
 	}
+}
+
+// If the cluster refuses the main feed, the watcher keeps its late feed, which tries again after a while.
+func TestRefusedChangeOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t)
+		late := s.watchFrom(1, 5)
+		s.publishNotice(late, 10)
+		s.h.fail(late.g.main, errs.ErrTooManyRequests)
+		s.publishNotice(late, 10)
+		if late.g.main != nil {
+			t.Fatal("the late feed has tried again at once")
+		}
+		s.publishEvents(late, 11)
+		s.expect(1, 11, 1, 0)
+		time.Sleep(refusedTime)
+		s.publishNotice(late, 11)
+		main := late.g.main
+		s.h.begin(main, &client.WatchResponse{Created: true, Revision: 12})
+		s.publishEvents(main, 13)
+		s.h.take(s.watchers[1]) // revision 12 may still be missing
+		s.publishEvents(late, 12)
+		s.expect(1, 12, 1, 0)
+		s.expect(1, 13, 1, 0)
+		if late.ctx.Err() == nil {
+			t.Error("the late feed is still open")
+		}
+	})
 }
 
 // The answer to a request for progress reaches all feeds of the caller, but not the watchers of other streams.

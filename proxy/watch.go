@@ -233,7 +233,8 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 		r.Key = []byte{0}
 	}
 	t := topic{who, string(r.Key), string(r.RangeEnd), r.PrevKv}
-	header, err := s.h.current(ctx, t)
+	header, done, err := s.h.permit(ctx, t, r.StartRevision)
+	defer done()
 	if err != nil {
 		if ctx.Err() != nil {
 			return answer{}, context.Cause(ctx)
@@ -249,7 +250,7 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 	rev := max(header.GetRevision(), s.h.seen.Load())
 	header = headerAt(header, rev)
 	switch {
-	case t.end != "" && t.end != "\x00" && t.key >= t.end:
+	case t.empty():
 		return s.refuse(header, watch.ErrEmptyRange.Error()), nil
 	case r.StartRevision < 0:
 		return s.refuse(header, errs.ErrCompacted.Error()), nil
@@ -288,6 +289,8 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 			refusal.last = s.cancel(w.id).last
 			return refusal, nil
 		}
+	} else {
+		s.h.resume(w)
 	}
 	return answer{resp: &rpcpb.WatchResponse{Header: header, WatchId: w.id, Created: true}, w: w}, nil
 }
@@ -503,10 +506,8 @@ func (h *hub) take(w *watcher) []*rpcpb.WatchResponse {
 	f.wake()
 	if w.at.next != nil {
 		s.enqueue(w)
-	} else if main := f.g.main; main != f && main.retains(w.next) { // the watcher has all old events
-		h.leave(w)
-		main.add(w)
-		s.enqueue(w)
+	} else if f != f.g.main {
+		f.changeOver(w)
 	}
 	s.header = cmp.Or(f.header, s.header)
 	switch {

@@ -152,12 +152,24 @@ func (r *watchRun) step(c *watchClient) {
 	case n < 92:
 		c.reconnect(pick(r.random, r.servers...))
 		delete(r.asked, c)
-	case n < 95: // a proxy's cache shares the watches of clients; errors during faults do not matter
+	case n < 93 && r.proxied:
+		r.replaceProxy()
+	case n < 96: // a proxy's cache shares the watches of clients; errors during faults do not matter
 		req := &rpcpb.RangeRequest{Key: []byte("b"), Serializable: true}
 		_, _ = services.NewKVClient(c.conn).Range(r.t.Context(), req)
 	default:
 		r.heal()
 		r.heal = r.fault()
+	}
+}
+
+// replaceProxy lets all clients resume their watches at a new proxy, as after a restart.
+func (r *watchRun) replaceProxy() {
+	i := r.random.IntN(len(r.servers))
+	r.servers[i] = r.startProxy(fmt.Sprint("p", len(r.meters)), int64(i)*64<<10)
+	for _, c := range r.clients {
+		c.reconnect(r.servers[i])
+		delete(r.asked, c)
 	}
 }
 
@@ -234,6 +246,11 @@ func (r *watchRun) checkAnswers() {
 			return !r.periodic || !slices.ContainsFunc(c.wanted(), late)
 		})
 		c.askOnce("at rest", r.head())
+	}
+	for i, m := range r.meters {
+		if got := m.get(); got.streams > 1 {
+			r.t.Errorf("at rest, proxy %d has %d watch streams", i, got.streams)
+		}
 	}
 	stop := r.background(func() {
 		r.put(1, "a/1")

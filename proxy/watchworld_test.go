@@ -31,9 +31,10 @@ const patience = 30 * time.Second
 
 // watchWorld is three members in virtual time, and clients whose responses the model checks.
 type watchWorld struct {
-	t     *testing.T
-	group *testnode.Group
-	links *testbed.Links
+	t      *testing.T
+	group  *testnode.Group
+	links  *testbed.Links
+	meters []*meter // of all proxies
 
 	mu       sync.Mutex // guards the fields below, and the models of all clients
 	store    modelStore
@@ -74,9 +75,11 @@ func (w *watchWorld) dialer(host string) grpc.DialOption {
 
 // startProxy starts a proxy on a host, and returns its address.
 func (w *watchWorld) startProxy(host string, maxBehind int64) string {
+	m := new(meter)
+	w.meters = append(w.meters, m)
 	p, err := proxy.New(proxy.Config{
 		Endpoints:      []string{memberAddress(0), memberAddress(1), memberAddress(2)},
-		Client:         []client.Option{client.WithGRPC(w.dialer(host))},
+		Client:         []client.Option{client.WithGRPC(w.dialer(host)), client.WithGRPC(m.options()...)},
 		MaxBehindBytes: maxBehind,
 	})
 	must.OK(w.t, err)
