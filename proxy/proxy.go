@@ -107,6 +107,7 @@ func New(cfg Config) (*Proxy, error) {
 	cfg.Client = append([]client.Option{
 		client.WithRetry(retry), client.WithLogger(cfg.Logger), client.WithMaxSendBytes(cfg.MaxRequestBytes + protocol.RequestOverhead),
 		client.WithIdleChecks(time.Second),
+		client.WithGRPC(grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(4*window)),
 	}, cfg.Client...)
 	c, err := client.New(cfg.Endpoints, cfg.Client...)
 	if err != nil {
@@ -148,6 +149,9 @@ func New(cfg Config) (*Proxy, error) {
 			PermitWithoutStream: true,
 		}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: cfg.KeepaliveInterval, Timeout: cfg.KeepaliveTimeout}),
+		grpc.StaticStreamWindowSize(clientWindow),
+		grpc.StaticConnWindowSize(window),
+		grpc.NumStreamWorkers(callWorkers),
 		grpc.WaitForHandlers(true),
 	)
 	healthpb.RegisterHealthServer(p.grpc, healthService{p.health, p})
@@ -169,6 +173,15 @@ func New(cfg Config) (*Proxy, error) {
 // maxAttempts is how often the proxy sends a call that may be repeated, over about two seconds. Then the client
 // gets the error, and can decide.
 const maxAttempts = 8
+
+// Settings of gRPC.
+const (
+	// window and clientWindow are the flow-control windows of a stream from a member and from a client, in bytes. With
+	// fixed windows, gRPC sends no pings to find better ones, which doubles the messages of a small call.
+	window, clientWindow = 4 << 20, 256 << 10
+	// callWorkers is the number of goroutines that are reused for calls, and so keep their grown stacks.
+	callWorkers = 16
+)
 
 // handshakeTimeout is the time that a client has to complete its HTTP/2 handshake. Close may wait that long.
 const handshakeTimeout = 5 * time.Second

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -210,6 +211,7 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 		return err
 	}
 	defer stopProxy(p.Close)
+	defer tuneGC(os.Environ(), o.dataDir).stop()
 	failed := make(chan error, 2)
 	scheme := "http://"
 	if server != nil {
