@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/tests/bench/internal/host"
 )
 
 // limit bounds one measurement.
@@ -24,7 +24,7 @@ const limit = 5 * time.Minute
 func (s system) measure(ctx context.Context, dir string, r row, size int) (_ cost, err error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	addresses, err := freeAddresses(2)
+	addresses, err := host.FreeAddresses(2)
 	if err != nil {
 		return cost{}, err
 	}
@@ -57,35 +57,8 @@ func (s system) measure(ctx context.Context, dir string, r row, size int) (_ cos
 			conn, err := grpc.NewClient(addresses[0], grpc.WithTransportCredentials(insecure.NewCredentials()))
 			return conn, conn.Close, err
 		},
-		cpu:     func() time.Duration { return cpuTime(cmd.Process.Pid) },
+		cpu:     func() time.Duration { return host.ThreadTime(cmd.Process.Pid) },
 		connect: s.connect,
 	}
 	return t.measure(ctx, r, size, r.repeats)
-}
-
-// freeAddresses returns different addresses on which nobody listens.
-func freeAddresses(n int) (addresses []string, _ error) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		addresses = append(addresses, l.Addr().String())
-	}
-	return addresses, nil
-}
-
-// cpuTime returns the CPU time of the threads of a process. The figures of the whole process have steps of 10 ms,
-// which is more than many operations need.
-func cpuTime(pid int) (sum time.Duration) {
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is valid
-	for _, file := range files {
-		text, _ := os.ReadFile(file) // the thread may have ended
-		var used time.Duration
-		if _, err := fmt.Sscan(string(text), &used); err == nil {
-			sum += used
-		}
-	}
-	return sum
 }

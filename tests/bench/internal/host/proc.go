@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -22,6 +23,20 @@ func ProcessorTime(pid int) (time.Duration, error) {
 		return 0, fmt.Errorf("cannot read the processor time of process %d: %w", pid, err)
 	}
 	return (user + system) * 10 * time.Millisecond, nil
+}
+
+// ThreadTime returns the CPU time of the threads of a process. ProcessorTime has steps of 10 ms,
+// which is more than many operations need.
+func ThreadTime(pid int) (sum time.Duration) {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is valid
+	for _, file := range files {
+		text, _ := os.ReadFile(file) // the thread may have ended
+		var used time.Duration
+		if _, err := fmt.Sscan(string(text), &used); err == nil {
+			sum += used
+		}
+	}
+	return sum
 }
 
 // ProcValue returns the value of the first line "name: value" in a file, or "" if there is none.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -82,4 +83,17 @@ func Etcd(ctx context.Context) (program, version string, err error) {
 	}
 	version, err = Output(ctx, "", program, "--version")
 	return program, "etcd " + VersionNumber.FindString(version), err
+}
+
+// FreeAddresses returns different addresses on which nobody listens.
+func FreeAddresses(n int) (addresses []string, _ error) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer l.Close()
+		addresses = append(addresses, l.Addr().String())
+	}
+	return addresses, nil
 }
