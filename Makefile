@@ -60,6 +60,7 @@
 #   make bench-python compare the latency and CPU time of the Python package with that of etcd3gw
 #   make bench-embed measure one embedded member beside etcd's package embed. EMBED has flags, such as -help.
 #   make bench-recipes measure each recipe and lock mode at two sizes, beside etcd. RECIPES has flags, such as -help.
+#   make bench-proxy measure jobs through the gRPC proxy, beside etcd's. PROXYFLAGS has flags, such as -help.
 #   make gen         generate the code in api/ (tools/), and the pages of checks and metrics
 
 # The option is part of SHELL, because make 3.81 of macOS ignores .SHELLFLAGS.
@@ -130,7 +131,7 @@ beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 .PHONY: hosts soak power damage releases check vuln cover race race-build fuzz sim whole mutations bench bench-sick gen
 .PHONY: python python-faults bench-python
 .PHONY: vet-macos test-windows
-.PHONY: newest bench-embed bench-recipes shuffle
+.PHONY: newest bench-embed bench-recipes bench-proxy shuffle
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -332,6 +333,9 @@ bench-embed:
 
 bench-recipes:
 	cd tests && $(GO) run ./bench/recipes $(RECIPES)
+
+bench-proxy:
+	cd tests && $(GO) run ./bench/proxy $(PROXYFLAGS)
 
 gen:
 	cd tools && $(GO) run ./pbgen
