@@ -397,7 +397,10 @@ func (f *feed) ask(rev int64) {
 }
 
 // noticed handles a progress notice of the cluster, which is the tail of the feed.
-func (f *feed) noticed() {
+func (f *feed) noticed(requested bool) {
+	if requested {
+		f.session.busy = time.Now()
+	}
 	f.asking = f.tail.to < f.wanted
 	switch {
 	case !f.asking:
@@ -496,7 +499,7 @@ func (h *hub) publish(f *feed, r *client.WatchResponse) {
 		}
 		h.metrics.events.Add(float64(len(r.Events) * max(len(f.watchers)-1, 0)))
 	} else {
-		f.noticed()
+		f.noticed(r.Requested)
 	}
 	lead, behind := f.lead(), h.behind()
 	for w := range f.watchers {

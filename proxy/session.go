@@ -15,7 +15,7 @@ const (
 	// it has sent all old events.
 	progressInterval = 100 * time.Millisecond
 	// noticeTime is about the time that a feed needs for a progress notice. Each answer goes to all feeds of the
-	// session, so the pause between two requests grows with their number.
+	// session, so the pause before the next request grows with their number.
 	noticeTime = 10 * time.Microsecond
 )
 
@@ -32,10 +32,10 @@ type session struct {
 	c     *client.Client
 	feeds int
 
-	waiting   map[*feed]struct{} // feeds that need a progress notice
-	requested time.Time          // time of the last request for progress
-	due       time.Time          // time of the next one; zero if none is planned
-	timer     *time.Timer        // calls request
+	waiting map[*feed]struct{} // feeds that need a progress notice
+	busy    time.Time          // time of the last request for progress, or when a feed last handled an answer
+	due     time.Time          // time of the next request; zero if none is planned
+	timer   *time.Timer        // calls request
 }
 
 // session returns the session for a new feed. h.mu is held, and release must be called for each call.
@@ -84,8 +84,7 @@ func (s *session) release() {
 // hurry requests a progress notice for f as soon as possible. hub.mu is held.
 func (s *session) hurry(f *feed) {
 	s.waiting[f] = struct{}{}
-	pause := min(time.Duration(s.feeds)*noticeTime, progressInterval)
-	s.plan(s.requested.Add(pause))
+	s.plan(time.Now())
 }
 
 // poll requests a progress notice for f within progressInterval. hub.mu is held.
@@ -112,14 +111,19 @@ func (s *session) request() {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	s.due = time.Time{}
+	if len(s.waiting) == 0 || s.h.ctx.Err() != nil {
+		return
+	}
+	pause := min(time.Duration(s.feeds)*noticeTime, progressInterval)
+	if time.Since(s.busy) < pause { // the last answer may still be on its way to the feeds that wait
+		s.plan(s.busy.Add(pause))
+		return
+	}
 	var one *feed
 	for one = range s.waiting {
 		one.requested = one.wanted
 	}
-	if one == nil || s.h.ctx.Err() != nil {
-		return
-	}
 	one.watch.RequestProgress()
-	s.requested = time.Now()
-	s.plan(s.requested.Add(progressInterval))
+	s.busy = time.Now()
+	s.plan(s.busy.Add(progressInterval))
 }
