@@ -17,6 +17,9 @@ const maxRounds = 20
 // wrapperWait is the time that wrappers have to stop. The wait ends at once if the lock is lost.
 const wrapperWait = 500 * time.Millisecond
 
+// forkWait is the time that processes have to finish a fork after SIGSTOP. They run no code of their own meanwhile.
+const forkWait = 200 * time.Millisecond
+
 // process is an entry of the process table.
 type process struct {
 	pid, parent, group, session int
@@ -132,11 +135,14 @@ func nobody(process) bool { return false }
 // A wrapper that sees its child stop would stop itself after it is continued. So stop waits until the wrapper has
 // stopped, but for at most the given time in all.
 func (t *tree) stop(spare func(process) bool, wait time.Duration) (stopped []process, seen map[int]bool) {
-	deadline := time.Now().Add(wait)
+	deadline, forksEnd := time.Now().Add(wait), time.Now().Add(forkWait)
 	seen = map[int]bool{}
 	found := func() int { return len(stopped) + len(t.inner) }
 	for round, before := 0, -1; round < maxRounds && found() > before; round++ {
 		before = found()
+		if !t.adopts {
+			awaitForks(stopped, forksEnd)
+		}
 		t.walk(func(p process) {
 			t.include(p.session)
 			if p.pid == p.session && slices.ContainsFunc(stopped, func(s process) bool { return s.pid == p.parent }) {
@@ -149,6 +155,21 @@ func (t *tree) stop(spare func(process) bool, wait time.Duration) (stopped []pro
 		})
 	}
 	return stopped, seen
+}
+
+// awaitForks waits until the processes that have got SIGSTOP are stopped or have ended, or the deadline has passed. The
+// signal does not cancel a fork that has begun. Its child would be in no table yet, and later an orphan that nobody finds.
+func awaitForks(signaled []process, deadline time.Time) {
+	for ; len(signaled) > 0 && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		_, read := processTable()
+		runs := func(p process) bool {
+			now := read(p.pid)
+			return now.pid != 0 && !now.stopped && !now.zombie
+		}
+		if read == nil || !slices.ContainsFunc(signaled, runs) {
+			return
+		}
+	}
 }
 
 // awaitStop waits until a process is stopped, the deadline has passed, or the job must be killed.
