@@ -110,9 +110,11 @@ func (h *hub) lookUp(t topic, request string, seen int64) *rpcpb.RangeResponse {
 // expect prepares the cache for the next read of a topic. r is nil if this is the first one.
 //
 // The watch of a single key costs less than another read. So it begins with the first read, unless the cache is full,
-// as during a scan. A range may have many events, and waits for its second read.
+// as during a scan. A range may have many events, and waits for its second read. So does a caller with credentials and
+// no session: it may never return, and its stream would count as an open call of its user.
 func (h *hub) expect(t topic, r *reads) {
-	likely := r != nil || t.end == "" && len(h.reads) < maxReads
+	sharesStream := t.caller == caller{} || len(h.sessions[sessionKind{caller: t.caller}]) > 0
+	likely := r != nil || t.end == "" && len(h.reads) < maxReads && sharesStream
 	if r == nil {
 		r = &reads{topic: t, answers: map[string]*answerToRead{}, used: time.Now()}
 		r.bytes = readsBytes + len(t.key) + len(t.end) + len(t.caller.token) + len(t.caller.authorization)

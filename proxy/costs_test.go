@@ -236,3 +236,36 @@ func TestRepeatedReadsStayAtProxy(t *testing.T) {
 		}
 	})
 }
+
+// Programs that log in, read a key and exit leave no streams behind, which would count as open calls of their user.
+func TestSingleReadsOfTokensOpenNoStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := new(meter)
+		conn := newLockClient(t, m.options()...)
+		ctx, users := t.Context(), conn.node.Client().Users()
+		must.Get(users.Add(ctx, "root", "secret"))(t)
+		must.Get(users.AddRole(ctx, "root"))(t)
+		must.Get(users.GrantRole(ctx, "root", "root"))(t)
+		must.Get(users.Enable(ctx))(t)
+		run := func(keys ...string) {
+			c := must.Get(client.NewFromConn(conn, client.WithCredentials("root", "secret")))(t)
+			defer c.Close()
+			for _, key := range keys {
+				must.Get(c.Get(ctx, key, client.WithSerializable()))(t)
+				synctest.Wait()
+			}
+			time.Sleep(time.Second)
+		}
+		for range 3 {
+			run("k")
+		}
+		if got := m.get(); got.mostStreams > 0 {
+			t.Errorf("three logins with one read each cost %+v", got)
+		}
+		before := m.get().reads
+		run("k1", "k1", "k1", "k2", "k2") // the second read opens the stream, which the watch of k2 shares
+		if got := m.get(); got.reads-before != 3 || got.streams != 1 {
+			t.Errorf("repeated reads after %d others cost %+v", before, got)
+		}
+	})
+}
