@@ -31,7 +31,7 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 		if err := addServerFlags(root); err != nil {
 			return fail(stderr, err)
 		}
-	} else if cmd, _, err := root.Find(args); err != nil || cmd == root {
+	} else if cmd, _, err := root.Find(args); err != nil || cmd == root || isHelpTopic(cmd) {
 		if args[0] == "restore" || args[0] == "recover" {
 			return fail(stderr, fmt.Errorf("%q is not a valid flag or command; %s", args[0], waysToRestore))
 		}
@@ -43,6 +43,9 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 	}
 	return finish(stderr, err)
 }
+
+// isHelpTopic reports whether c is only a text for coordd help. As a command, it would succeed with any arguments.
+func isHelpTopic(c *cobra.Command) bool { return !c.Runnable() && !c.HasSubCommands() }
 
 // connectionFlags returns the flags that all commands for a running cluster share.
 func connectionFlags() *pflag.FlagSet { return ctl.ForCluster("get").PersistentFlags() }

@@ -174,6 +174,7 @@ func TestFailures(t *testing.T) {
 		{1, []string{`"gett"`, "did you mean get?"}, []string{"--endpoints", "127.0.0.1:1", "gett", "k"}},
 		{1, []string{`"positional" is not a valid flag`, "coordd help"}, []string{"positional"}},
 		{1, []string{`"gett"`, "did you mean get?"}, []string{"gett", "k"}},
+		{1, []string{`"connection" is not a valid flag`}, []string{"connection", "check"}},
 		{1, []string{"coordd rebuild", "coordd rejoin"}, []string{"restore", "backup.db"}},
 		{1, []string{"coordd rebuild", "coordd rejoin"}, []string{"recover", "--data-dir", "d"}},
 		{1, []string{`"delete"`, "did you mean del?"}, []string{"delete", "k"}},
