@@ -52,7 +52,7 @@ func TestCall(t *testing.T) {
 var notShown = names(`
 	value password hashedPassword token generation
 	sort_order sort_target min_mod_revision max_mod_revision min_create_revision max_create_revision
-	result target progress_notify progress_request filters fragment expired with_name with_owner checkpoints remaining_TTL ver duration_ms prefix_depth
+	result target progress_notify progress_request filters fragment expired tail with_name with_owner checkpoints remaining_TTL ver duration_ms prefix_depth
 	max_holders find from revisions time
 	calls canceled small_answers id method request timeout_us require_leader write client slot sequence origin since
 `)
